@@ -1,13 +1,13 @@
 package main
 
 import (
-	"net"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestCometTool(t *testing.T) {
@@ -43,16 +43,14 @@ func TestCometTool(t *testing.T) {
 
 // Port 8080 is taken on many machines, so the error must say what to do.
 func TestTheDemoNamesAWayOutOfATakenPort(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-	c := start(t, map[string]string{"HALLEY_LISTEN": taken.Addr().String()}, "demo")
-	c.wait(t)
-	if said := c.stderr.String(); !strings.Contains(said, "with --listen 127.0.0.1:0\n") {
-		t.Errorf("said %s", said)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		taken := testenv.Listen(t)
+		c := start(t, map[string]string{"HALLEY_LISTEN": taken.Addr().String()}, "demo")
+		c.wait(t)
+		if said := c.stderr.String(); !strings.Contains(said, "with --listen 127.0.0.1:0\n") {
+			t.Errorf("said %s", said)
+		}
+	})
 }
 
 func TestDemo(t *testing.T) {

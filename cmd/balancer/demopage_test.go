@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,42 +16,45 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
 // With --demo-page, a missing token confines the admin listener to loopback. Without it, the balancer refuses to start.
 func TestDemoPageWithoutAToken(t *testing.T) {
 	t.Parallel()
-	empty := map[string]string{"HALLEY_ADMIN_TOKEN": ""} // as compose passes on what .env does not have
-	args := []string{"--listen", "127.0.0.1:0", "--admin", "0.0.0.0:0", "--comets", fakeComet(t)}
-	if c := start(t, empty, args...); c.wait(t) != 2 || !strings.Contains(c.stderr.String(), "HALLEY_ADMIN_TOKEN") {
-		t.Errorf("without --demo-page: %s", c.stderr.String())
-	}
-	file := filepath.Join(t.TempDir(), "ports")
-	c := start(t, empty, append(args, "--demo-page", "--port-file", file)...)
-	ports := awaitPorts(t, c, file)
-	if !strings.HasPrefix(ports.Admin, "127.0.0.1:") {
-		t.Errorf("the admin is at %s", ports.Admin)
-	}
-	for path, want := range map[string]string{"/": "<h1>Halley</h1>", "/demo/comets": `"state":`, "/elsewhere": "a page"} {
-		await(t, path+" has "+want, func() bool {
-			resp, err := http.Get("http://" + ports.Listen + path)
-			if err != nil {
-				return false
-			}
-			defer resp.Body.Close()
-			text, _ := io.ReadAll(resp.Body)
-			return strings.Contains(string(text), want)
-		})
-	}
-	resp, err := http.Post("http://"+ports.Listen+"/demo/comets/x/kill", "", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	if resp.StatusCode != http.StatusNotFound {
-		t.Errorf("kill of nobody: %d", resp.StatusCode)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		empty := map[string]string{"HALLEY_ADMIN_TOKEN": ""} // as compose passes on what .env does not have
+		args := []string{"--listen", "127.0.0.1:0", "--admin", "0.0.0.0:0", "--comets", fakeComet(t)}
+		if c := start(t, empty, args...); c.wait(t) != 2 || !strings.Contains(c.stderr.String(), "HALLEY_ADMIN_TOKEN") {
+			t.Errorf("without --demo-page: %s", c.stderr.String())
+		}
+		file := filepath.Join(t.TempDir(), "ports")
+		c := start(t, empty, append(args, "--demo-page", "--port-file", file)...)
+		ports := awaitPorts(t, c, file)
+		if !strings.HasPrefix(ports.Admin, "127.0.0.1:") {
+			t.Errorf("the admin is at %s", ports.Admin)
+		}
+		for path, want := range map[string]string{"/": "<h1>Halley</h1>", "/demo/comets": `"state":`, "/elsewhere": "a page"} {
+			await(t, path+" has "+want, func() bool {
+				resp, err := newHTTPClient(t).Get("http://" + ports.Listen + path)
+				if err != nil {
+					return false
+				}
+				defer resp.Body.Close()
+				text, _ := io.ReadAll(resp.Body)
+				return strings.Contains(string(text), want)
+			})
+		}
+		resp, err := newHTTPClient(t).Post("http://"+ports.Listen+"/demo/comets/x/kill", "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusNotFound {
+			t.Errorf("kill of nobody: %d", resp.StatusCode)
+		}
+	})
 }
 
 // The admin address stays as configured if there is a token, or no --demo-page.
@@ -73,78 +75,83 @@ func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 // Without --demo-page, the page's paths are forwarded to the comets.
 func TestNoDemoPageUnlessAskedFor(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "ports")
-	c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file)
-	ports := awaitPorts(t, c, file)
-	for _, path := range []string{"/", "/demo/state"} {
-		await(t, path+" is the comet's", func() bool { return get("http://"+ports.Listen+path) == "a page" })
-	}
+	testenv.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "ports")
+		c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file)
+		ports := awaitPorts(t, c, file)
+		for _, path := range []string{"/", "/demo/state"} {
+			await(t, path+" is the comet's", func() bool { return get(t, "http://"+ports.Listen+path) == "a page" })
+		}
+	})
 }
 
 // The page's own clients use the regular listener, also with TLS. The page uses the balancer's origins and cookie.
 func TestDemoPageHasTheSettingsOfTheBalancer(t *testing.T) {
 	t.Parallel()
-	cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	for name, args := range map[string][]string{
 		"plain":           {"--listen", "127.0.0.1:0"},
-		"TLS":             {"--listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key},
-		"TLS beside":      {"--listen", "127.0.0.1:0", "--tls-listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key},
-		"TLS and no more": {"--listen", "", "--tls-listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key},
+		"TLS":             {"--listen", "127.0.0.1:0"},
+		"TLS beside":      {"--listen", "127.0.0.1:0", "--tls-listen", "127.0.0.1:0"},
+		"TLS and no more": {"--listen", "", "--tls-listen", "127.0.0.1:0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			came := make(chan struct{}, 1)
-			comet := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if text, _ := io.ReadAll(r.Body); strings.Contains(string(text), "/meta/handshake") {
-					select {
-					case came <- struct{}{}:
-					default:
+			testenv.Run(t, func(t *testing.T) {
+				if name != "plain" {
+					cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
+					args = append(args, "--tls-cert", cert, "--tls-key", key)
+				}
+				came := make(chan struct{}, 1)
+				comet := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if text, _ := io.ReadAll(r.Body); strings.Contains(string(text), "/meta/handshake") {
+						select {
+						case came <- struct{}{}:
+						default:
+						}
+					}
+					io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
+				}))
+				file := filepath.Join(t.TempDir(), "ports")
+				c := start(t, nil, append(args, "--demo-page", "--comets", comet.URL, "--port-file", file, "--origins", "http://show.example", "--browser-cookie-name", "HOME")...)
+				ports := awaitPorts(t, c, file)
+				select {
+				case <-came:
+				case <-time.After(patience):
+					t.Fatalf("no client has come\n%s", c.stderr.String())
+				}
+				if name != "plain" {
+					return
+				}
+				for origin, want := range map[string]int{"http://show.example": http.StatusNotFound, "http://evil.example": http.StatusForbidden} {
+					req, err := http.NewRequestWithContext(testenv.Context(t), http.MethodPost, "http://"+ports.Listen+"/demo/comets/x/kill", nil)
+					if err != nil {
+						t.Fatal(err)
+					}
+					req.Header.Set("Origin", origin)
+					resp, err := newHTTPClient(t).Do(req)
+					if err != nil {
+						t.Fatal(err)
+					}
+					resp.Body.Close()
+					if resp.StatusCode != want {
+						t.Errorf("kill of nobody by %s: %d, want %d", origin, resp.StatusCode, want)
 					}
 				}
-				io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
-			}))
-			defer comet.Close()
-			file := filepath.Join(t.TempDir(), "ports")
-			c := start(t, nil, append(args, "--demo-page", "--comets", comet.URL, "--port-file", file, "--origins", "http://show.example", "--browser-cookie-name", "HOME")...)
-			ports := awaitPorts(t, c, file)
-			select {
-			case <-came:
-			case <-time.After(patience):
-				t.Fatalf("no client has come\n%s", c.stderr.String())
-			}
-			if name != "plain" {
-				return
-			}
-			for origin, want := range map[string]int{"http://show.example": http.StatusNotFound, "http://evil.example": http.StatusForbidden} {
-				req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+ports.Listen+"/demo/comets/x/kill", nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				req.Header.Set("Origin", origin)
-				resp, err := http.DefaultClient.Do(req)
+				resp, err := newHTTPClient(t).Get("http://" + ports.Listen + "/")
 				if err != nil {
 					t.Fatal(err)
 				}
 				resp.Body.Close()
-				if resp.StatusCode != want {
-					t.Errorf("kill of nobody by %s: %d, want %d", origin, resp.StatusCode, want)
+				if cookie := resp.Header.Get("Set-Cookie"); !strings.HasPrefix(cookie, "HOME=") {
+					t.Errorf("cookie %q", cookie)
 				}
-			}
-			resp, err := http.Get("http://" + ports.Listen + "/")
-			if err != nil {
-				t.Fatal(err)
-			}
-			resp.Body.Close()
-			if cookie := resp.Header.Get("Set-Cookie"); !strings.HasPrefix(cookie, "HOME=") {
-				t.Errorf("cookie %q", cookie)
-			}
+			})
 		})
 	}
 }
 
 // muteServer closes each connection without an answer.
 func muteServer(t *testing.T) string {
-	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
-	t.Cleanup(s.Close)
+	s := testenv.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	return s.URL
 }
 
@@ -174,7 +181,7 @@ func newDemoFleet(t *testing.T, listed string, nodes ...cluster.Node) *demoFleet
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	ended := make(chan error, 1)
 	go func() { ended <- b.Run(ctx) }()
 	t.Cleanup(func() {
@@ -208,68 +215,74 @@ func refuses(t *testing.T, what string, err, kind error, why string) {
 
 // Kill uses the comet's tag and returns once it is down. If the comet cannot be killed or survives, the error says why.
 func TestKillFromThePage(t *testing.T) {
-	t.Parallel() // it takes killTimeout
-	willing, listed := fakeServer(t), fakeComet(t)
-	c := newDemoFleet(t, listed, cluster.Node{Name: "firm", Tag: "firm0000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "willing", Tag: "willing0", URL: willing.URL + "/cometd"})
-	c.awaitStates(t, "healthy", "healthy", "healthy")
-	refuses(t, "without gossip", c.Kill("firm"), show.ErrNotNow, "only a comet that gossips")
-	var asked []string
-	broken := errors.New("the gossip is broken")
-	c.kill = func(tag string) error {
-		switch asked = append(asked, tag); {
-		case len(asked) == 1:
-			return broken
-		case tag == "willing0":
-			willing.Close()
-			c.awaitStates(t, "healthy", "healthy", "down")
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		willing, listed := fakeServer(t), fakeComet(t)
+		c := newDemoFleet(t, listed, cluster.Node{Name: "firm", Tag: "firm0000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "willing", Tag: "willing0", URL: willing.URL + "/cometd"})
+		c.awaitStates(t, "healthy", "healthy", "healthy")
+		refuses(t, "without gossip", c.Kill("firm"), show.ErrNotNow, "only a comet that gossips")
+		var asked []string
+		broken := errors.New("the gossip is broken")
+		c.kill = func(tag string) error {
+			switch asked = append(asked, tag); {
+			case len(asked) == 1:
+				return broken
+			case tag == "willing0":
+				willing.Close()
+				c.awaitStates(t, "healthy", "healthy", "down")
+			}
+			return nil
 		}
-		return nil
-	}
-	refuses(t, "of nobody", c.Kill("none"), show.ErrNoComet, "")
-	refuses(t, "of one that is listed", c.Kill(listed), show.ErrNotNow, "only a comet that gossips")
-	refuses(t, "by a broken gossip", c.Kill("willing"), show.ErrNotNow, broken.Error())
-	if err := c.Kill("willing"); err != nil {
-		t.Error(err)
-	}
-	refuses(t, "of one that is down", c.Kill("willing"), show.ErrNotNow, "it is not running")
-	refuses(t, "of one that goes on", c.Kill("firm"), show.ErrNotNow, "firm is still running, because it was not started with --demo-kill")
-	if want := []string{"willing0", "willing0", "firm0000"}; !slices.Equal(asked, want) {
-		t.Errorf("asked %q, want %q", asked, want)
-	}
+		refuses(t, "of nobody", c.Kill("none"), show.ErrNoComet, "")
+		refuses(t, "of one that is listed", c.Kill(listed), show.ErrNotNow, "only a comet that gossips")
+		refuses(t, "by a broken gossip", c.Kill("willing"), show.ErrNotNow, broken.Error())
+		if err := c.Kill("willing"); err != nil {
+			t.Error(err)
+		}
+		refuses(t, "of one that is down", c.Kill("willing"), show.ErrNotNow, "it is not running")
+		refuses(t, "of one that goes on", c.Kill("firm"), show.ErrNotNow, "firm is still running, because it was not started with --demo-kill")
+		if want := []string{"willing0", "willing0", "firm0000"}; !slices.Equal(asked, want) {
+			t.Errorf("asked %q, want %q", asked, want)
+		}
+	})
 }
 
 // The last comet is not drained, and what was killed is not started from the page.
 func TestDrainFromThePage(t *testing.T) {
-	c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "b", Tag: "b0000000", URL: fakeComet(t) + "/cometd"})
-	c.awaitStates(t, "healthy", "healthy")
-	if err := c.Drain("a"); err != nil {
-		t.Error(err)
-	}
-	if all := c.Comets(); !all[0].Drains || all[1].Drains {
-		t.Errorf("%+v", all)
-	}
-	refuses(t, "drain of the last", c.Drain("b"), show.ErrNotNow, balancer.ErrLastComet.Error())
-	refuses(t, "drain of nobody", c.Drain("none"), show.ErrNoComet, "")
-	if err := c.Start("a"); err != nil || c.Comets()[0].Drains {
-		t.Errorf("%v, %+v", err, c.Comets())
-	}
-	refuses(t, "start of one that runs", c.Start("a"), show.ErrNotNow, "the comet can only be started by whatever runs it")
-	refuses(t, "start of nobody", c.Start("none"), show.ErrNoComet, "")
+	testenv.Run(t, func(t *testing.T) {
+		c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "b", Tag: "b0000000", URL: fakeComet(t) + "/cometd"})
+		c.awaitStates(t, "healthy", "healthy")
+		if err := c.Drain("a"); err != nil {
+			t.Error(err)
+		}
+		if all := c.Comets(); !all[0].Drains || all[1].Drains {
+			t.Errorf("%+v", all)
+		}
+		refuses(t, "drain of the last", c.Drain("b"), show.ErrNotNow, balancer.ErrLastComet.Error())
+		refuses(t, "drain of nobody", c.Drain("none"), show.ErrNoComet, "")
+		if err := c.Start("a"); err != nil || c.Comets()[0].Drains {
+			t.Errorf("%v, %+v", err, c.Comets())
+		}
+		refuses(t, "start of one that runs", c.Start("a"), show.ErrNotNow, "the comet can only be started by whatever runs it")
+		refuses(t, "start of nobody", c.Start("none"), show.ErrNoComet, "")
+	})
 }
 
 // A restarted comet is briefly known twice; the page shows only the running one. Comets are sorted by number.
 func TestCometsOfThePage(t *testing.T) {
-	at := func() string { return fakeComet(t) + "/cometd" }
-	c := newDemoFleet(t, "", cluster.Node{Name: "comet-10", Tag: "ten00000", URL: at(), Load: 7}, cluster.Node{Name: "comet-8", Tag: "eight000", URL: at()}, cluster.Node{Name: "comet-8", Tag: "eight111", URL: muteServer(t)},
-		cluster.Node{Name: "comet-9", Tag: "nine0000", URL: at()}, cluster.Node{Name: "comet-9", Tag: "nine1111", URL: at()}, cluster.Node{Name: "cafe", Tag: "cafe0000", URL: at()})
-	c.awaitStates(t, "healthy", "healthy", "draining", "down", "draining", "healthy")
-	var got []string
-	for _, comet := range c.Comets() {
-		got = append(got, fmt.Sprint(comet.Label, " ", comet.Tag, " ", comet.Sessions))
-	}
-	if want := []string{"cafe cafe0000 0", "comet-8 eight000 0", "comet-9 nine1111 0", "comet-10 ten00000 7"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		at := func() string { return fakeComet(t) + "/cometd" }
+		c := newDemoFleet(t, "", cluster.Node{Name: "comet-10", Tag: "ten00000", URL: at(), Load: 7}, cluster.Node{Name: "comet-8", Tag: "eight000", URL: at()}, cluster.Node{Name: "comet-8", Tag: "eight111", URL: muteServer(t)},
+			cluster.Node{Name: "comet-9", Tag: "nine0000", URL: at()}, cluster.Node{Name: "comet-9", Tag: "nine1111", URL: at()}, cluster.Node{Name: "cafe", Tag: "cafe0000", URL: at()})
+		c.awaitStates(t, "healthy", "healthy", "draining", "down", "draining", "healthy")
+		var got []string
+		for _, comet := range c.Comets() {
+			got = append(got, fmt.Sprint(comet.Label, " ", comet.Tag, " ", comet.Sessions))
+		}
+		if want := []string{"cafe cafe0000 0", "comet-8 eight000 0", "comet-9 nine1111 0", "comet-10 ten00000 7"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	})
 }
 
 // The page's own clients send no PROXY header, so they cannot work where one is required.

@@ -69,7 +69,7 @@ func TestDocsHaveWorkingConfigurations(t *testing.T) {
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if status, _, said := runProgram(env, "config", "--check", file); status != 0 {
+			if status, _, said := runProgram(t, env, "config", "--check", file); status != 0 {
 				t.Errorf("%s: %s\n%s", page.name, text, said)
 			}
 		}
@@ -96,7 +96,7 @@ func TestDocsHaveTheMistakes(t *testing.T) {
 	if err := os.WriteFile(path, []byte(strings.ReplaceAll("\n"+file, "\n"+indent, "\n")[1:]), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, _, said := runProgram(nil, "config", "--check", path)
+	_, _, said := runProgram(t, nil, "config", "--check", path)
 	said = strings.TrimSpace(strings.ReplaceAll(said, path, "halley.yaml"))
 	want := indent + strings.ReplaceAll(said, "\n", "\n"+indent)
 	switch {
@@ -135,8 +135,8 @@ func TestEverySettingIsDeclared(t *testing.T) {
 	var s cli.Settings
 	declareServe(&s)
 	names := s.Names()
-	_, help, _ := runProgram(nil, "serve", "--help")
-	_, example, _ := runProgram(nil, "config", "--example")
+	_, help, _ := runProgram(t, nil, "serve", "--help")
+	_, example, _ := runProgram(t, nil, "config", "--example")
 	for _, name := range names {
 		if !strings.Contains(help, "\n  --"+name+" ") {
 			t.Errorf("--help does not have %s", name)

@@ -8,6 +8,6 @@ import (
 
 func TestHelpFitsOnAScreen(t *testing.T) {
 	t.Parallel()
-	_, help, _ := runProgram(nil, "--help")
+	_, help, _ := runProgram(t, nil, "--help")
 	docstest.OneScreen(t, help)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,7 +19,7 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 	t.Parallel()
 	file, socket := filepath.Join(t.TempDir(), "ports"), testenv.SocketPath(t)
 	args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", socket, "--stop-time", "1s", "--log-level", "warn"}
-	c := start(t, nil, args...)
+	c := start(t, unhurried, args...)
 	ports := awaitPorts(t, c, file)
 	var written os.FileInfo
 	for range 4 {
@@ -30,7 +29,7 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 			written, err = os.Lstat(file)
 			return err == nil && !os.SameFile(written, former)
 		})
-		next := start(t, nil, args...)
+		next := start(t, unhurried, args...)
 		select {
 		case status := <-next.ended:
 			t.Fatalf("the next one ended with %d: %s", status, next.stderr.String())
@@ -42,7 +41,7 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 		case <-time.After(patience):
 			t.Fatalf("the program does not end: %s", c.stderr.String())
 		}
-		if got := status("http://" + ports.Listen + "/cometd/elsewhere"); got != http.StatusOK {
+		if got := status(t, "http://"+ports.Listen+"/cometd/elsewhere"); got != http.StatusOK {
 			t.Fatalf("the next one answers %d", got)
 		}
 		if now, err := cli.ReadPorts(file); err != nil || now.Listen != ports.Listen {
@@ -74,11 +73,7 @@ func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
 // A successor that fails leaves the running balancer as it was: serving, and with its port file.
 func TestFailedSuccessorChangesNothing(t *testing.T) {
 	t.Parallel()
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
+	taken := testenv.Listen(t)
 	// A successor whose only comet does not answer checks stays unready for check-timeout.
 	silent := "http://" + taken.Addr().String()
 	for name, c := range map[string]struct {
@@ -93,9 +88,9 @@ func TestFailedSuccessorChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "ports")
 			args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", testenv.SocketPath(t)}
-			old := start(t, nil, args...)
+			old := start(t, unhurried, args...)
 			ports := awaitPorts(t, old, file)
-			next := start(t, nil, append(args, c.args...)...)
+			next := start(t, unhurried, append(args, c.args...)...)
 			if c.stop {
 				await(t, "it has the sockets", func() bool { return strings.Contains(old.stderr.String(), "passed the listening sockets") })
 				next.cancel()
@@ -106,7 +101,7 @@ func TestFailedSuccessorChangesNothing(t *testing.T) {
 			if now, err := cli.ReadPorts(file); err != nil || now != ports {
 				t.Errorf("the port file: %+v, %v", now, err)
 			}
-			if got := status("http://" + ports.Listen + "/cometd/elsewhere"); got != http.StatusOK || strings.Contains(old.stderr.String(), "has taken over") {
+			if got := status(t, "http://"+ports.Listen+"/cometd/elsewhere"); got != http.StatusOK || strings.Contains(old.stderr.String(), "has taken over") {
 				t.Errorf("the running one answers %d: %s", got, old.stderr.String())
 			}
 		})

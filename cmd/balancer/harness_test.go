@@ -7,8 +7,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/signal"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,9 +19,19 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// The first call of Notify starts a goroutine that never ends, so it must not come from a test in virtual time.
+	unused := make(chan os.Signal, 1)
+	signal.Notify(unused, syscall.SIGHUP)
+	signal.Stop(unused)
 	testenv.SideBySide()
 	m.Run()
 }
+
+// patience is how long tests wait for what must happen.
+const patience = time.Minute
+
+// unhurried is the environment of a balancer on real sockets, where a busy machine must not make a comet seem down.
+var unhurried = map[string]string{"HALLEY_CHECK_TIMEOUT": patience.String(), "HALLEY_DIAL_TIMEOUT": patience.String()}
 
 // safeBuffer is written by the program while the test reads it.
 type safeBuffer struct {
@@ -67,7 +79,7 @@ func (c *command) wait(t *testing.T) int {
 
 func start(t *testing.T, environment map[string]string, args ...string) *command {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	c := &command{cancel: cancel, ended: make(chan int, 1)}
 	go func() {
 		c.ended <- program().Run(ctx, cli.Call{
@@ -103,9 +115,14 @@ func awaitPorts(t *testing.T, c *command, file string) cli.Ports {
 	return ports
 }
 
+// newHTTPClient returns a client on the test's network that leaves no connection open.
+func newHTTPClient(t *testing.T) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: testenv.Dialer(t), DisableKeepAlives: true}}
+}
+
 // get is the body of an answer.
-func get(url string) string {
-	resp, err := http.Get(url)
+func get(t *testing.T, url string) string {
+	resp, err := newHTTPClient(t).Get(url)
 	if err != nil {
 		return err.Error()
 	}
@@ -114,8 +131,8 @@ func get(url string) string {
 	return string(body)
 }
 
-func status(url string) int {
-	resp, err := http.Get(url)
+func status(t *testing.T, url string) int {
+	resp, err := newHTTPClient(t).Get(url)
 	if err != nil {
 		return 0
 	}
@@ -123,14 +140,20 @@ func status(url string) int {
 	return resp.StatusCode
 }
 
-func await(t *testing.T, what string, condition func() bool) {
+// await waits for a condition that nothing announces. It looks less and less often, because a look may cost a request.
+func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	testenv.Until(t, patience, what, condition)
+	pause := time.Millisecond
+	testenv.Until(t, patience, what, func() bool {
+		time.Sleep(pause)
+		pause = min(2*pause, 200*time.Millisecond)
+		return holds()
+	})
 }
 
-func runProgram(env map[string]string, args ...string) (status int, stdout, stderr string) {
+func runProgram(tb testing.TB, env map[string]string, args ...string) (status int, stdout, stderr string) {
 	var out, errs strings.Builder
-	status = program().Run(context.Background(), cli.Call{
+	status = program().Run(testenv.Context(tb), cli.Call{
 		Args:      args,
 		LookupEnv: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
 		Stdout:    &out, Stderr: &errs,

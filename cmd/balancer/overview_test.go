@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cmd/balancer/internal/history"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestObserver(t *testing.T) {
@@ -87,12 +88,14 @@ func TestObserverOfSeveralComets(t *testing.T) {
 // The sessions of a comet that is down are not counted.
 func TestObserverCountsSessionsThatLive(t *testing.T) {
 	t.Parallel()
-	mute := muteServer(t)
-	c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t), Load: 5}, cluster.Node{Name: "b", Tag: "b0000000", URL: mute, Load: 70})
-	c.awaitStates(t, "healthy", "down")
-	if n := newObserver(c.balancer, &containerNames{}, nil, nil).countSessions(); n != 5 {
-		t.Errorf("%v sessions", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		mute := muteServer(t)
+		c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t), Load: 5}, cluster.Node{Name: "b", Tag: "b0000000", URL: mute, Load: 70})
+		c.awaitStates(t, "healthy", "down")
+		if n := newObserver(c.balancer, &containerNames{}, nil, nil).countSessions(); n != 5 {
+			t.Errorf("%v sessions", n)
+		}
+	})
 }
 
 // A proxy may serve the page under a prefix, so nothing may be asked for from the root.

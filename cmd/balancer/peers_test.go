@@ -13,44 +13,46 @@ import (
 
 func TestWaitCoversAllBalancers(t *testing.T) {
 	t.Parallel()
-	const ended = `"ended":"2020-01-01T00:00:00Z","even":true`
-	steps := []string{
-		`"state":"behind"`,
-		`"state":"current","drains":{"a":{"moved":1}},"rebalancing":{"moved":1}`,
-		`"state":"current","drains":{"a":{"moved":5,"done":true}},"rebalancing":{"moved":5,` + ended + `}`,
-	}
-	for args, own := range map[string]string{
-		"drain a":   `[{"name":"a","state":"draining","drain":{"polls":2,"done":true}}]`,
-		"rebalance": `{"moved":2,` + ended + `}`,
-	} {
-		var asked atomic.Int64
-		server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/balancers" {
-				io.WriteString(w, own)
-				return
-			}
-			step := int(asked.Add(1)) - 1
-			if step >= len(steps) {
-				http.NotFound(w, r)
-				return
-			}
-			io.WriteString(w, `[{"name":"old","state":"separate"},{"name":"cut","state":"lost"},{"name":"other","state":"current"},{`+steps[step]+`}]`)
-		}))
-		call := strings.Fields(args + " --wait --admin " + server.Listener.Addr().String())
-		status, out, said := runProgram(nil, call...)
-		if status != 0 || !strings.Contains(out, "clients moved: 7") {
-			t.Errorf("%s: status %d, printed %q, said %q", args, status, out, said)
+	testenv.Run(t, func(t *testing.T) {
+		const ended = `"ended":"2020-01-01T00:00:00Z","even":true`
+		steps := []string{
+			`"state":"behind"`,
+			`"state":"current","drains":{"a":{"moved":1}},"rebalancing":{"moved":1}`,
+			`"state":"current","drains":{"a":{"moved":5,"done":true}},"rebalancing":{"moved":5,` + ended + `}`,
 		}
-		for _, name := range []string{"old", "cut", "other"} {
-			if strings.Count(said, "balancer "+name+" () does not take part") != 1 {
-				t.Errorf("%s does not name %s once: %q", args, name, said)
+		for args, own := range map[string]string{
+			"drain a":   `[{"name":"a","state":"draining","drain":{"polls":2,"done":true}}]`,
+			"rebalance": `{"moved":2,` + ended + `}`,
+		} {
+			var asked atomic.Int64
+			server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path != "/balancers" {
+					io.WriteString(w, own)
+					return
+				}
+				step := int(asked.Add(1)) - 1
+				if step >= len(steps) {
+					http.NotFound(w, r)
+					return
+				}
+				io.WriteString(w, `[{"name":"old","state":"separate"},{"name":"cut","state":"lost"},{"name":"other","state":"current"},{`+steps[step]+`}]`)
+			}))
+			call := strings.Fields(args + " --wait --admin " + server.Listener.Addr().String())
+			status, out, said := runProgram(t, nil, call...)
+			if status != 0 || !strings.Contains(out, "clients moved: 7") {
+				t.Errorf("%s: status %d, printed %q, said %q", args, status, out, said)
+			}
+			for _, name := range []string{"old", "cut", "other"} {
+				if strings.Count(said, "balancer "+name+" () does not take part") != 1 {
+					t.Errorf("%s does not name %s once: %q", args, name, said)
+				}
+			}
+			status, out, said = runProgram(t, nil, call...)
+			if status != 0 || !strings.Contains(out, "clients moved: 2") || !strings.Contains(said, "does not pass the command on") {
+				t.Errorf("%s at an older balancer: status %d, printed %q, said %q", args, status, out, said)
 			}
 		}
-		status, out, said = runProgram(nil, call...)
-		if status != 0 || !strings.Contains(out, "clients moved: 2") || !strings.Contains(said, "does not pass the command on") {
-			t.Errorf("%s at an older balancer: status %d, printed %q, said %q", args, status, out, said)
-		}
-	}
+	})
 }
 
 func TestDrainReachesSuccessorAndPeer(t *testing.T) {
@@ -59,15 +61,15 @@ func TestDrainReachesSuccessorAndPeer(t *testing.T) {
 	common := []string{"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--comets", drained}
 	launch := func(name string, more ...string) (c *command, admin, gossip string) {
 		file := filepath.Join(dir, name)
-		c = start(t, nil, append(append(more, "--name", name, "--port-file", file), common...)...)
+		c = start(t, unhurried, append(append(more, "--name", name, "--port-file", file), common...)...)
 		ports := awaitPorts(t, c, file)
-		await(t, name+" is ready", func() bool { return status("http://"+ports.Admin+"/readyz") == http.StatusOK })
+		await(t, name+" is ready", func() bool { return status(t, "http://"+ports.Admin+"/readyz") == http.StatusOK })
 		return c, ports.Admin, ports.Gossip
 	}
-	isDrained := func(admin string) bool { return strings.Contains(get("http://"+admin+"/comets"), `"drains"`) }
+	isDrained := func(admin string) bool { return strings.Contains(get(t, "http://"+admin+"/comets"), `"drains"`) }
 
 	old, admin, _ := launch("old", "--handover-socket", socket)
-	if got, _, said := runProgram(nil, "drain", "--force", drained, "--admin", admin); got != 0 {
+	if got, _, said := runProgram(t, nil, "drain", "--force", drained, "--admin", admin); got != 0 {
 		t.Fatal(said)
 	}
 	_, _, gossip := launch("next", "--handover-socket", socket)
@@ -75,6 +77,7 @@ func TestDrainReachesSuccessorAndPeer(t *testing.T) {
 	if !isDrained(admin) {
 		t.Fatal("the handover has lost the drain")
 	}
-	_, peer, _ := launch("peer", "--join", gossip)
-	await(t, "the peer has the drain", func() bool { return isDrained(peer) })
+	peer, peerAdmin, _ := launch("peer", "--join", gossip)
+	await(t, "the peer has the drain", func() bool { return isDrained(peerAdmin) })
+	peer.end(t) // If both left at once, each might wait in vain for the other to hear its goodbye.
 }

@@ -15,34 +15,36 @@ import (
 
 func TestRebalanceCommand(t *testing.T) {
 	t.Parallel()
-	comet := func() string {
-		return testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
-		})).URL
-	}
-	one, file := comet(), filepath.Join(t.TempDir(), "ports")
-	c := start(t, nil, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--port-file", file, "--comets", one+","+comet())
-	admin := awaitPorts(t, c, file).Admin
-	await(t, "both comets are healthy", func() bool {
-		_, out, _ := runProgram(nil, "status", "--admin", admin)
-		return strings.Count(out, " healthy ") == 2
-	})
-	for _, c := range []struct {
-		args      string
-		status    int
-		out, said string
-	}{
-		{"rebalance", 0, "rebalancing; repeat the command with --wait to see the result\n", ""},
-		{"rebalance --wait", 0, "clients moved: 0; the load is even\n", ""},
-		{"rebalance x", 2, "", "unexpected argument"},
-		{"drain " + one, 0, "draining; repeat the command with --wait to see when no client is left\n", ""},
-		{"rebalance", 1, "", "fewer than two comets accept new sessions"},
-	} {
-		got, out, said := runProgram(nil, append(strings.Fields(c.args), "--admin", admin)...)
-		if got != c.status || out != c.out || !strings.Contains(said, c.said) {
-			t.Errorf("%s: status %d, printed %q, said %q", c.args, got, out, said)
+	testenv.Run(t, func(t *testing.T) {
+		comet := func() string {
+			return testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
+			})).URL
 		}
-	}
+		one, file := comet(), filepath.Join(t.TempDir(), "ports")
+		c := start(t, nil, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--port-file", file, "--comets", one+","+comet())
+		admin := awaitPorts(t, c, file).Admin
+		await(t, "both comets are healthy", func() bool {
+			_, out, _ := runProgram(t, nil, "status", "--admin", admin)
+			return strings.Count(out, " healthy ") == 2
+		})
+		for _, c := range []struct {
+			args      string
+			status    int
+			out, said string
+		}{
+			{"rebalance", 0, "rebalancing; repeat the command with --wait to see the result\n", ""},
+			{"rebalance --wait", 0, "clients moved: 0; the load is even\n", ""},
+			{"rebalance x", 2, "", "unexpected argument"},
+			{"drain " + one, 0, "draining; repeat the command with --wait to see when no client is left\n", ""},
+			{"rebalance", 1, "", "fewer than two comets accept new sessions"},
+		} {
+			got, out, said := runProgram(t, nil, append(strings.Fields(c.args), "--admin", admin)...)
+			if got != c.status || out != c.out || !strings.Contains(said, c.said) {
+				t.Errorf("%s: status %d, printed %q, said %q", c.args, got, out, said)
+			}
+		}
+	})
 }
 
 func TestRebalanceSaysWhyItFailed(t *testing.T) {

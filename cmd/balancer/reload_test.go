@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -41,7 +40,7 @@ func serve(t *testing.T, config string, args ...string) *served {
 	s.command = start(t, nil, append([]string{
 		"--config", s.file, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--port-file", ports}, args...)...)
 	s.ports = awaitPorts(t, s.command, ports)
-	await(t, "it is ready", func() bool { return status("http://"+s.ports.Admin+"/readyz") == http.StatusOK })
+	await(t, "it is ready", func() bool { return status(t, "http://"+s.ports.Admin+"/readyz") == http.StatusOK })
 	return s
 }
 
@@ -65,7 +64,7 @@ func (s *served) hangUp() {
 }
 
 func (s *served) get(path string) string {
-	resp, err := http.Get("http://" + s.ports.Admin + path)
+	resp, err := newHTTPClient(s.t).Get("http://" + s.ports.Admin + path)
 	if err != nil {
 		return ""
 	}
@@ -112,56 +111,72 @@ func (s *served) states() string {
 	return strings.Join(states, " ")
 }
 
-// A changed file or SIGHUP reloads the settings. Reloadable ones are applied, those that need a restart are logged, and a
-// file with mistakes changes nothing.
+// A changed file reloads the settings. Reloadable ones are applied, those that need a restart are logged, and a file
+// with mistakes changes nothing.
 func TestReload(t *testing.T) {
-	comet, other := fakeComet(t), fakeComet(t)
-	s := serve(t, "comets: ["+comet+"]\nlog-level: warn\n")
-	if got := s.metric(`halley_config_reloads_total{result="unchanged"}`); got != "0" {
-		t.Errorf("the start counts as %s reloads", got)
-	}
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		comet, other := fakeComet(t), fakeComet(t)
+		s := serve(t, "comets: ["+comet+"]\nlog-level: warn\n")
+		if got := s.metric(`halley_config_reloads_total{result="unchanged"}`); got != "0" {
+			t.Errorf("the start counts as %s reloads", got)
+		}
 
-	s.write("comets:\n- " + comet + "\n- " + other + "\nmax-body: 77\nlog-level: info\nstop-time: 3s\n")
-	s.reloads("applied", "1")
-	await(t, "the other comet is there", func() bool { return s.states() == `{state="healthy"} 2` })
-	if said := s.stderr.String(); !strings.Contains(said, `"applied":["comets",`) || !strings.Contains(said, `"max-body"`) || !strings.Contains(said, `"log-level"`) {
-		t.Errorf("said %s", said)
-	}
-	if got := s.get("/log-level"); !strings.Contains(got, "info") {
-		t.Errorf("the log level is %s", got)
-	}
+		s.write("comets:\n- " + comet + "\n- " + other + "\nmax-body: 77\nlog-level: info\nstop-time: 3s\n")
+		s.reloads("applied", "1")
+		await(t, "the other comet is there", func() bool { return s.states() == `{state="healthy"} 2` })
+		if said := s.stderr.String(); !strings.Contains(said, `"applied":["comets",`) || !strings.Contains(said, `"max-body"`) || !strings.Contains(said, `"log-level"`) {
+			t.Errorf("said %s", said)
+		}
+		if got := s.get("/log-level"); !strings.Contains(got, "info") {
+			t.Errorf("the log level is %s", got)
+		}
 
-	// A broken file, by its change and by the signal.
-	s.write("comets:\n- " + comet + "\n- nonsense\nmax-body: many\nmax-bdoy: 5\nfall: 0\n")
-	s.reloads("failed", "1")
-	if got := s.metric("halley_config_last_reload_success"); got != "0" {
-		t.Errorf("last success %s", got)
-	}
-	for _, want := range []string{":3: comets: ", ":4: max-body: ", ":5: max-bdoy: unknown setting; did you mean max-body?", ":6: fall: "} {
-		if !strings.Contains(s.stderr.String(), want) {
-			t.Errorf("nothing is said of %q:\n%s", want, s.stderr.String())
+		// A broken file.
+		s.write("comets:\n- " + comet + "\n- nonsense\nmax-body: many\nmax-bdoy: 5\nfall: 0\n")
+		s.reloads("failed", "1")
+		if got := s.metric("halley_config_last_reload_success"); got != "0" {
+			t.Errorf("last success %s", got)
+		}
+		for _, want := range []string{":3: comets: ", ":4: max-body: ", ":5: max-bdoy: unknown setting; did you mean max-body?", ":6: fall: "} {
+			if !strings.Contains(s.stderr.String(), want) {
+				t.Errorf("nothing is said of %q:\n%s", want, s.stderr.String())
+			}
+		}
+		if got := s.states(); got != `{state="healthy"} 2` {
+			t.Errorf("after a failure the comets are %s", got)
+		}
+
+		// Back, without a setting that a restart is needed for.
+		s.write("comets: [" + comet + "]\npath: /other\nadmin-token-file: x\n")
+		s.reloads("failed", "2")
+		s.write("comets: [" + comet + "]\npath: /other\nname: another\n")
+		s.reloads("applied", "2")
+		await(t, "the other comet drains", func() bool { return strings.Contains(s.states(), `{state="draining"} 1`) })
+		if said := s.stderr.String(); !strings.Contains(said, `"need_restart":["path","name"]`) {
+			t.Errorf("said %s", said)
+		}
+		if s.metric("halley_config_last_reload_success") != "1" {
+			t.Error("the last reload counts as failed")
+		}
+	})
+}
+
+// SIGHUP reloads the file even if it has not changed. The test is not parallel, since the signal reaches every balancer
+// of this process.
+func TestHangUpReloadsTheFile(t *testing.T) {
+	comets := "comets: [" + fakeComet(t) + "]\n"
+	s := serve(t, comets, "--watch-config=false")
+	for result, config := range map[string]string{
+		"failed":  comets + "fall: 0\n",
+		"applied": comets + "path: /other\n", // A setting that needs a restart is logged each time.
+	} {
+		s.write(config)
+		for _, n := range []string{"1", "2"} {
+			s.hangUp()
+			s.reloads(result, n)
 		}
 	}
-	s.hangUp()
-	s.reloads("failed", "2")
-	if got := s.states(); got != `{state="healthy"} 2` {
-		t.Errorf("after a failure the comets are %s", got)
-	}
-
-	// Back, without a setting that a restart is needed for.
-	s.write("comets: [" + comet + "]\npath: /other\nadmin-token-file: x\n")
-	s.reloads("failed", "3")
-	s.write("comets: [" + comet + "]\npath: /other\nname: another\n")
-	s.reloads("applied", "2")
-	await(t, "the other comet drains", func() bool { return strings.Contains(s.states(), `{state="draining"} 1`) })
-	if said := s.stderr.String(); !strings.Contains(said, `"need_restart":["path","name"]`) {
-		t.Errorf("said %s", said)
-	}
-	if s.metric("halley_config_last_reload_success") != "1" {
-		t.Error("the last reload counts as failed")
-	}
-	s.hangUp()
-	s.reloads("applied", "3") // the settings that need a restart are logged again
 }
 
 func TestHangUpWithoutAFile(t *testing.T) {
@@ -209,7 +224,7 @@ func TestWhenTheFileIsWatched(t *testing.T) {
 		}
 		var said strings.Builder
 		call := cli.Call{Args: strings.Fields(args), Stdout: &said, Stderr: &said, LookupEnv: func(string) (string, bool) { return "", false }}
-		if status := p.Run(t.Context(), call); status != cli.ExitDone {
+		if status := p.Run(testenv.Context(t), call); status != cli.ExitDone {
 			t.Errorf("%s: status %d: %s", args, status, said.String())
 		}
 	}
@@ -227,11 +242,7 @@ type worker struct {
 func newWorker(t *testing.T) *worker {
 	w := &worker{release: make(chan struct{})}
 	upgrader := websocket.Upgrader{}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+	server := testenv.Serve(t, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			conn, err := upgrader.Upgrade(rw, r, nil)
 			if err != nil {
@@ -257,97 +268,97 @@ func newWorker(t *testing.T) *worker {
 			}
 		}
 		io.WriteString(rw, `[{"id":"1","channel":"/meta/connect","successful":true}]`)
-	})}
-	go server.Serve(ln)
-	t.Cleanup(func() { server.Close() })
-	w.url = "http://" + ln.Addr().String()
+	}))
+	w.url = server.URL
 	return w
 }
 
 // Under load comets come and go and limits change: no request fails, what is kept alive
 // stays alive, held polls are answered by the comet that held them, tunnels go on.
 func TestReloadUnderLoad(t *testing.T) {
-	testenv.Heavy(t)
-	a, b := newWorker(t), newWorker(t)
-	s := serve(t, "comets: ["+a.url+"]\n")
-	url := "http://" + s.ports.Listen + "/cometd"
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		testenv.Network(t).SetLatency(10 * time.Millisecond) // Requests take time, so some are in flight at each reload.
+		a, b := newWorker(t), newWorker(t)
+		s := serve(t, "comets: ["+a.url+"]\n")
+		url := "http://" + s.ports.Listen + "/cometd"
 
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	var sent atomic.Int64
-	for range 4 {
-		client := &http.Client{Transport: &http.Transport{}}
-		defer client.CloseIdleConnections()
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				resp, err := client.Post(url, "application/json", strings.NewReader(`[{"id":"1","channel":"/meta/connect","clientId":"x"}]`))
+		ctx, cancel := context.WithCancel(testenv.Context(t))
+		var wg sync.WaitGroup
+		var sent atomic.Int64
+		for range 4 {
+			client := testenv.Client(t)
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					resp, err := client.Post(url, "application/json", strings.NewReader(`[{"id":"1","channel":"/meta/connect","clientId":"x"}]`))
+					if err != nil {
+						t.Errorf("after %d requests: %v", sent.Load(), err)
+						return
+					}
+					body, _ := io.ReadAll(resp.Body)
+					resp.Body.Close()
+					moved := strings.Contains(string(body), `"reconnect":"handshake"`) // from a comet that is listed no more
+					if resp.StatusCode != http.StatusOK || (!moved && !strings.Contains(string(body), `"successful":true`)) {
+						t.Errorf("%s: %s", resp.Status, body)
+						return
+					}
+					sent.Add(1)
+				}
+			})
+		}
+		const polls = 20
+		var answered atomic.Int64
+		for i := range polls {
+			wg.Go(func() {
+				resp, err := newHTTPClient(t).Post(url, "application/json", strings.NewReader(`[{"id":"1","channel":"/meta/connect","clientId":"held`+strconv.Itoa(i)+`"}]`))
 				if err != nil {
-					t.Errorf("after %d requests: %v", sent.Load(), err)
+					t.Errorf("held poll: %v", err)
 					return
 				}
-				body, _ := io.ReadAll(resp.Body)
-				resp.Body.Close()
-				moved := strings.Contains(string(body), `"reconnect":"handshake"`) // from a comet that is listed no more
-				if resp.StatusCode != http.StatusOK || (!moved && !strings.Contains(string(body), `"successful":true`)) {
-					t.Errorf("%s: %s", resp.Status, body)
-					return
+				defer resp.Body.Close()
+				if body, _ := io.ReadAll(resp.Body); strings.Contains(string(body), `"successful":true`) {
+					answered.Add(1)
+				} else {
+					t.Errorf("held poll: %s %s", resp.Status, body)
 				}
-				sent.Add(1)
-			}
-		})
-	}
-	const polls = 20
-	var answered atomic.Int64
-	for i := range polls {
-		wg.Go(func() {
-			resp, err := http.Post(url, "application/json", strings.NewReader(`[{"id":"1","channel":"/meta/connect","clientId":"held`+strconv.Itoa(i)+`"}]`))
-			if err != nil {
-				t.Errorf("held poll: %v", err)
-				return
-			}
-			defer resp.Body.Close()
-			if body, _ := io.ReadAll(resp.Body); strings.Contains(string(body), `"successful":true`) {
-				answered.Add(1)
-			} else {
-				t.Errorf("held poll: %s %s", resp.Status, body)
-			}
-		})
-	}
-	await(t, "the polls are held", func() bool { return a.held.Load()+b.held.Load() == polls })
-	socket, resp, err := websocket.DefaultDialer.Dial("ws://"+s.ports.Listen+"/cometd", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	defer socket.Close()
-	echo := func(text string) {
-		t.Helper()
-		socket.SetReadDeadline(time.Now().Add(patience))
-		if err := socket.WriteMessage(websocket.TextMessage, []byte(text)); err != nil {
-			t.Fatalf("%s: %v", text, err)
+			})
 		}
-		if _, got, err := socket.ReadMessage(); err != nil || string(got) != text {
-			t.Fatalf("%s: %q, %v", text, got, err)
+		await(t, "the polls are held", func() bool { return a.held.Load()+b.held.Load() == polls })
+		socket, resp, err := (&websocket.Dialer{NetDialContext: testenv.Dialer(t)}).Dial("ws://"+s.ports.Listen+"/cometd", nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	echo("before")
-	for i := range 6 {
-		list := []string{a.url + ", " + b.url, a.url}[i%2]
-		s.write(fmt.Sprintf("comets: [%s]\nmax-body: %d\n", list, 1000+i))
-		s.reloads("applied", strconv.Itoa(i+1))
-		if want := int64(2 - i%2); want == 2 {
-			await(t, "both take sessions", func() bool { return s.states() == `{state="healthy"} 2` })
+		resp.Body.Close()
+		defer socket.Close()
+		echo := func(text string) {
+			t.Helper()
+			socket.SetReadDeadline(time.Now().Add(patience))
+			if err := socket.WriteMessage(websocket.TextMessage, []byte(text)); err != nil {
+				t.Fatalf("%s: %v", text, err)
+			}
+			if _, got, err := socket.ReadMessage(); err != nil || string(got) != text {
+				t.Fatalf("%s: %q, %v", text, got, err)
+			}
 		}
-		before := sent.Load()
-		await(t, "requests go on", func() bool { return sent.Load() > before+50 })
-		echo(fmt.Sprint("after ", i))
-	}
-	close(a.release)
-	close(b.release)
-	await(t, "the held polls are answered", func() bool { return answered.Load() == polls })
-	cancel()
-	wg.Wait()
-	if a.tunnels.Load()+b.tunnels.Load() != 1 {
-		t.Errorf("%d and %d tunnels were opened for one", a.tunnels.Load(), b.tunnels.Load())
-	}
+		echo("before")
+		for i := range 6 {
+			list := []string{a.url + ", " + b.url, a.url}[i%2]
+			s.write(fmt.Sprintf("comets: [%s]\nmax-body: %d\n", list, 1000+i))
+			s.reloads("applied", strconv.Itoa(i+1))
+			if want := int64(2 - i%2); want == 2 {
+				await(t, "both take sessions", func() bool { return s.states() == `{state="healthy"} 2` })
+			}
+			before := sent.Load()
+			await(t, "requests go on", func() bool { return sent.Load() > before+50 })
+			echo(fmt.Sprint("after ", i))
+		}
+		close(a.release)
+		close(b.release)
+		await(t, "the held polls are answered", func() bool { return answered.Load() == polls })
+		cancel()
+		wg.Wait()
+		if a.tunnels.Load()+b.tunnels.Load() != 1 {
+			t.Errorf("%d and %d tunnels were opened for one", a.tunnels.Load(), b.tunnels.Load())
+		}
+	})
 }

@@ -2,29 +2,29 @@ package main
 
 import (
 	"io"
-	"net"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-var patience = testenv.Bound(10 * time.Second)
-
+// This test uses real sockets.
 func TestServeAndStatus(t *testing.T) {
 	t.Parallel()
 	comet := fakeComet(t)
 	file := filepath.Join(t.TempDir(), "ports")
-	c := start(t, map[string]string{"HALLEY_ADMIN": "127.0.0.1:0"}, "--listen", "127.0.0.1:0", "--comets", comet, "--port-file", file)
+	environment := maps.Clone(unhurried)
+	environment["HALLEY_ADMIN"] = "127.0.0.1:0"
+	c := start(t, environment, "--listen", "127.0.0.1:0", "--comets", comet, "--port-file", file)
 	ports := awaitPorts(t, c, file)
 
-	await(t, "it is ready", func() bool { return status("http://"+ports.Admin+"/readyz") == http.StatusOK })
-	resp, err := http.Get("http://" + ports.Listen + "/elsewhere")
+	await(t, "it is ready", func() bool { return status(t, "http://"+ports.Admin+"/readyz") == http.StatusOK })
+	resp, err := newHTTPClient(t).Get("http://" + ports.Listen + "/elsewhere")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestServeAndStatus(t *testing.T) {
 	if page, _ := io.ReadAll(resp.Body); string(page) != "a page" {
 		t.Errorf("the page is %q", page)
 	}
-	if got := get("http://" + ports.Admin + "/metrics"); !strings.Contains(got, "\nhalley_build_info{") {
+	if got := get(t, "http://"+ports.Admin+"/metrics"); !strings.Contains(got, "\nhalley_build_info{") {
 		t.Errorf("the metrics do not tell the version:\n%s", got)
 	}
 	if first, _, _ := strings.Cut(c.stderr.String(), "\n"); !strings.Contains(first, `"version":"`+cli.Version()+`"`) {
@@ -52,25 +52,23 @@ func TestServeAndStatus(t *testing.T) {
 }
 
 func TestTakenPort(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-	for _, args := range [][]string{
-		{"--listen", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
-		{"--listen", "127.0.0.1:0", "--admin", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
-		{"--listen", "127.0.0.1:0", "--gossip", taken.Addr().String()},
-		{"demo", "--listen", taken.Addr().String()},
-	} {
-		c := start(t, nil, args...)
-		if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), "address already in use") {
-			t.Errorf("%q: status %d\n%s", args, got, c.stderr.String())
+	testenv.Run(t, func(t *testing.T) {
+		taken := testenv.Listen(t)
+		for _, args := range [][]string{
+			{"--listen", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
+			{"--listen", "127.0.0.1:0", "--admin", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
+			{"--listen", "127.0.0.1:0", "--gossip", taken.Addr().String()},
+			{"demo", "--listen", taken.Addr().String()},
+		} {
+			c := start(t, nil, args...)
+			if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), "address already in use") {
+				t.Errorf("%q: status %d\n%s", args, got, c.stderr.String())
+			}
+			if i := slices.Index(args, taken.Addr().String()); !strings.Contains(c.stderr.String(), strings.TrimPrefix(args[i-1], "--")) {
+				t.Errorf("%q: the setting is not named:\n%s", args, c.stderr.String())
+			}
 		}
-		if i := slices.Index(args, taken.Addr().String()); !strings.Contains(c.stderr.String(), strings.TrimPrefix(args[i-1], "--")) {
-			t.Errorf("%q: the setting is not named:\n%s", args, c.stderr.String())
-		}
-	}
+	})
 }
 
 // The delay is longer than any test. A successor ends it.
@@ -79,17 +77,19 @@ func TestServesButIsNotReadyDuringStopDelay(t *testing.T) {
 	dir := t.TempDir()
 	args := []string{"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--comets", fakeComet(t),
 		"--port-file", filepath.Join(dir, "ports"), "--handover-socket", testenv.SocketPath(t)}
-	c := start(t, map[string]string{"HALLEY_STOP_DELAY": "1h"}, args...)
+	environment := maps.Clone(unhurried)
+	environment["HALLEY_STOP_DELAY"] = "1h"
+	c := start(t, environment, args...)
 	ports := awaitPorts(t, c, filepath.Join(dir, "ports"))
 	readyz := "http://" + ports.Admin + "/readyz"
-	await(t, "it is ready", func() bool { return status(readyz) == http.StatusOK })
+	await(t, "it is ready", func() bool { return status(t, readyz) == http.StatusOK })
 
 	c.cancel()
-	await(t, "it is not ready", func() bool { return status(readyz) == http.StatusServiceUnavailable })
-	if page := get("http://" + ports.Listen + "/"); page != "a page" {
+	await(t, "it is not ready", func() bool { return status(t, readyz) == http.StatusServiceUnavailable })
+	if page := get(t, "http://"+ports.Listen+"/"); page != "a page" {
 		t.Errorf("the page is %q", page)
 	}
-	start(t, nil, args...)
+	start(t, unhurried, args...)
 	if got := c.wait(t); got != cli.ExitDone {
 		t.Errorf("it ends with %d: %s", got, c.stderr.String())
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/startup"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -58,7 +59,7 @@ port-file: /nowhere/ports
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	status, _, said := runProgram(nil, "config", "--check", file)
+	status, _, said := runProgram(t, nil, "config", "--check", file)
 	if status != cli.ExitFailed {
 		t.Errorf("status %d", status)
 	}
@@ -95,7 +96,7 @@ port-file: /nowhere/ports
 // status 0 or 1, and each mistake stands on one line, which begins with a line of the
 // file, or names a setting that is missing from it.
 func FuzzConfig(f *testing.F) {
-	_, example, _ := runProgram(nil, "config", "--example")
+	_, example, _ := runProgram(f, nil, "config", "--example")
 	for _, seed := range []string{
 		"", example, "comets: [http://a:1]\n", "comets:\n- http://a:1 weight=3\n- b\n- srv://_x._tcp.y\n", "max-body: 2MiB\nkeys: cookie\n",
 		"a: b: c", "- 1\n- 2\n", "{listen: ':1', fall: -1}", "x: &a [*a]\n", "path: |\n  /x\n  y\n", "\"a\\nb\": 1\n", "--- 1\n---\n2\n", "? [a]\n: b\n", "!!binary x: 1\n",
@@ -111,7 +112,7 @@ func FuzzConfig(f *testing.F) {
 		if err := os.WriteFile(file, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		status, out, said := runProgram(nil, "config", "--check", file)
+		status, out, said := runProgram(t, nil, "config", "--check", file)
 		said = warning.ReplaceAllString(said, "")
 		if status == cli.ExitDone {
 			if said != "" || out == "" {
@@ -192,7 +193,7 @@ func TestCheckLooksIntoTheOtherFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	status, _, said := runProgram(nil, "config", "--check", settings)
+	status, _, said := runProgram(t, nil, "config", "--check", settings)
 	for _, want := range []string{"2 mistakes", "comets.yaml: line 3: only one YAML document", "certificate expired", "write 31536000s"} {
 		if status != cli.ExitFailed || !strings.Contains(said, want) {
 			t.Errorf("status %d, no %q in: %s", status, want, said)
@@ -222,7 +223,7 @@ func TestLinesOfListEntries(t *testing.T) {
 			if err := os.WriteFile(file, []byte(c.file), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			_, _, said := runProgram(nil, "config", "--check", file)
+			_, _, said := runProgram(t, nil, "config", "--check", file)
 			var got []string
 			for _, part := range strings.Split(said, file+":")[1:] {
 				if line, rest, ok := strings.Cut(part, ": "); ok && !strings.HasPrefix(part, " ") {
@@ -239,13 +240,13 @@ func TestLinesOfListEntries(t *testing.T) {
 
 // The example file is valid, both as it is and with every key uncommented.
 func TestExampleIsRight(t *testing.T) {
-	_, example, _ := runProgram(nil, "config", "--example")
+	_, example, _ := runProgram(t, nil, "config", "--example")
 	for _, text := range []string{example, regexp.MustCompile(`(?m)^#([a-z])`).ReplaceAllString(example, "$1")} {
 		path := filepath.Join(t.TempDir(), "halley.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if status, _, said := runProgram(nil, "config", "--check", path); status != 0 {
+		if status, _, said := runProgram(t, nil, "config", "--check", path); status != 0 {
 			t.Errorf("status %d: %s\n%s", status, said, text)
 		}
 	}
@@ -256,23 +257,25 @@ func TestExampleIsRight(t *testing.T) {
 
 // A balancer starts with the example file on any machine.
 func TestExampleStarts(t *testing.T) {
-	_, example, _ := runProgram(nil, "config", "--example")
-	dir := t.TempDir()
-	path, list, ports := filepath.Join(dir, "halley.yaml"), filepath.Join(dir, "comets"), filepath.Join(dir, "ports")
-	for file, text := range map[string]string{path: example, list: fakeComet(t) + "\n"} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		_, example, _ := runProgram(t, nil, "config", "--example")
+		dir := t.TempDir()
+		path, list, ports := filepath.Join(dir, "halley.yaml"), filepath.Join(dir, "comets"), filepath.Join(dir, "ports")
+		for file, text := range map[string]string{path: example, list: fakeComet(t) + "\n"} {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c := start(t, nil, "--config", path, "--listen", "127.0.0.1:0", "--comets-file", list, "--port-file", ports)
-	got := awaitPorts(t, c, ports)
-	await(t, "it answers", func() bool { return status("http://"+got.Listen+"/page") == http.StatusOK })
-	if status := c.end(t); status != cli.ExitDone {
-		t.Errorf("status %d", status)
-	}
-	if said := c.stderr.String(); !strings.Contains(said, `"comets_file":"`+list+`"`) {
-		t.Errorf("listening does not tell of the file: %s", said)
-	}
+		c := start(t, nil, "--config", path, "--listen", "127.0.0.1:0", "--comets-file", list, "--port-file", ports)
+		got := awaitPorts(t, c, ports)
+		await(t, "it answers", func() bool { return status(t, "http://"+got.Listen+"/page") == http.StatusOK })
+		if status := c.end(t); status != cli.ExitDone {
+			t.Errorf("status %d", status)
+		}
+		if said := c.stderr.String(); !strings.Contains(said, `"comets_file":"`+list+`"`) {
+			t.Errorf("listening does not tell of the file: %s", said)
+		}
+	})
 }
 
 // Every setting is in package startup's lists, which keep the names of both programs consistent.
@@ -293,21 +296,23 @@ func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
 // A reload recognizes aliases: the same value under another name is no change, and a change is logged under the main name.
 func TestReloadByOtherNames(t *testing.T) {
 	t.Parallel()
-	authority, comets := tlstest.New(t), "comets: ["+fakeComet(t)+"]\n"
-	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-	s := serve(t, comets+"tls-cert-file: "+cert+"\ntlsKeyFile: "+key+"\n")
-	s.write(comets + "tls-cert: " + cert + "\ntls-key-file: [" + key + "]\n")
-	s.reloads("unchanged", "1")
-	s.write(comets + "tls-cert-file: " + cert + "\ntls-key: " + key + "\noort-ca-file: " + authority.File + "\n")
-	s.reloads("applied", "1")
-	if said := s.stderr.String(); !strings.Contains(said, `"need_restart":["comet-ca"]`) {
-		t.Errorf("said %s", said)
-	}
-	s.write(comets + "tls-cert-file: " + cert + "\ntls-key: " + key + "\ntls-key-file: " + cert + "\n")
-	s.reloads("failed", "1")
-	if said := s.stderr.String(); !strings.Contains(said, ":3: tls-key, "+s.file+":4: tls-key-file: are the same setting") {
-		t.Errorf("said %s", said)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		authority, comets := tlstest.New(t), "comets: ["+fakeComet(t)+"]\n"
+		cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
+		s := serve(t, comets+"tls-cert-file: "+cert+"\ntlsKeyFile: "+key+"\n")
+		s.write(comets + "tls-cert: " + cert + "\ntls-key-file: [" + key + "]\n")
+		s.reloads("unchanged", "1")
+		s.write(comets + "tls-cert-file: " + cert + "\ntls-key: " + key + "\noort-ca-file: " + authority.File + "\n")
+		s.reloads("applied", "1")
+		if said := s.stderr.String(); !strings.Contains(said, `"need_restart":["comet-ca"]`) {
+			t.Errorf("said %s", said)
+		}
+		s.write(comets + "tls-cert-file: " + cert + "\ntls-key: " + key + "\ntls-key-file: " + cert + "\n")
+		s.reloads("failed", "1")
+		if said := s.stderr.String(); !strings.Contains(said, ":3: tls-key, "+s.file+":4: tls-key-file: are the same setting") {
+			t.Errorf("said %s", said)
+		}
+	})
 }
 
 // The comets' variables in a shared environment do not affect a balancer, even if they name missing files.
@@ -334,7 +339,7 @@ func TestVariablesOfComets(t *testing.T) {
 			if err := os.WriteFile(file, []byte("comets: [http://127.0.0.1:1]\n"+c.file+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if status, _, said := runProgram(c.env, "config", "--check", file); (status != 0) != c.wrong || !strings.Contains(said, c.says) {
+			if status, _, said := runProgram(t, c.env, "config", "--check", file); (status != 0) != c.wrong || !strings.Contains(said, c.says) {
 				t.Errorf("status %d, said %s", status, said)
 			}
 		})
@@ -344,15 +349,17 @@ func TestVariablesOfComets(t *testing.T) {
 // The unit for systemd restarts the balancer after any failure but a usage error.
 func TestMissingCometsFileIsNoUsageError(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	list, settings := filepath.Join(dir, "comets.txt"), filepath.Join(dir, "halley.yaml")
-	if err := os.WriteFile(settings, fmt.Appendf(nil, "listen: 127.0.0.1:0\ncomets-file: %q\n", list), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range [][]string{{"--config", settings}, {"config", "--check", settings}} {
-		c := start(t, nil, args...)
-		if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), list) {
-			t.Errorf("%q: got the status %d and %q, want %d and the file's name", args, got, c.stderr.String(), cli.ExitFailed)
+	testenv.Run(t, func(t *testing.T) {
+		dir := t.TempDir()
+		list, settings := filepath.Join(dir, "comets.txt"), filepath.Join(dir, "halley.yaml")
+		if err := os.WriteFile(settings, fmt.Appendf(nil, "listen: 127.0.0.1:0\ncomets-file: %q\n", list), 0o600); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for _, args := range [][]string{{"--config", settings}, {"config", "--check", settings}} {
+			c := start(t, nil, args...)
+			if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), list) {
+				t.Errorf("%q: got the status %d and %q, want %d and the file's name", args, got, c.stderr.String(), cli.ExitFailed)
+			}
+		}
+	})
 }

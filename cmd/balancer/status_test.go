@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +14,6 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/history"
 	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
 	"github.com/halleycomet/halley/internal/program/cli"
-	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -29,15 +27,14 @@ func TestStatusTellsFailedChecks(t *testing.T) {
 }
 
 func TestStatusSays(t *testing.T) {
-	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	admin := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer right" {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
 		w.Write([]byte("[]"))
-	}))
-	defer admin.Close()
-	addr := strings.TrimPrefix(admin.URL, "http://")
+	})
+	const addr = "127.0.0.1:9090"
 	for _, c := range []struct {
 		name, token  string
 		args         []string
@@ -53,13 +50,16 @@ func TestStatusSays(t *testing.T) {
 		{"an address without its value", "", []string{"--admin"}, 2, "", "--admin: needs a value"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			status, out, said := runProgram(map[string]string{"HALLEY_ADMIN_TOKEN": c.token}, append([]string{"status"}, c.args...)...)
-			if status != c.status || !strings.HasSuffix(out, c.out) || !strings.Contains(said, c.problem) {
-				t.Errorf("status %d, printed %q, said %q", status, out, said)
-			}
-			if strings.Contains(said, "mistakes") || strings.Contains(said, "right") || strings.Contains(said, "wrong") {
-				t.Errorf("said %q", said)
-			}
+			testenv.Run(t, func(t *testing.T) {
+				go http.Serve(testenv.ListenAt(t, addr), admin)
+				status, out, said := runProgram(t, map[string]string{"HALLEY_ADMIN_TOKEN": c.token}, append([]string{"status"}, c.args...)...)
+				if status != c.status || !strings.HasSuffix(out, c.out) || !strings.Contains(said, c.problem) {
+					t.Errorf("status %d, printed %q, said %q", status, out, said)
+				}
+				if strings.Contains(said, "mistakes") || strings.Contains(said, "right") || strings.Contains(said, "wrong") {
+					t.Errorf("said %q", said)
+				}
+			})
 		})
 	}
 }
@@ -82,10 +82,12 @@ func TestStatusShowsWarnings(t *testing.T) {
 }
 
 func TestStatusOfNobody(t *testing.T) {
-	c := start(t, nil, "status", "--admin", "127.0.0.1:1")
-	if got := c.wait(t); got != cli.ExitFailed || c.stderr.String() == "" {
-		t.Errorf("status %d, %q", got, c.stderr.String())
-	}
+	testenv.Run(t, func(t *testing.T) {
+		c := start(t, nil, "status", "--admin", "127.0.0.1:1")
+		if got := c.wait(t); got != cli.ExitFailed || c.stderr.String() == "" {
+			t.Errorf("status %d, %q", got, c.stderr.String())
+		}
+	})
 }
 
 func TestPrintStatus(t *testing.T) {
@@ -135,17 +137,12 @@ func TestOverviewForPeople(t *testing.T) {
 	}
 }
 
-// status --watch survives a restart of the balancer. Not parallel, since it replaces http.DefaultClient.
+// status --watch survives a restart of the balancer.
 func TestWatchWaitsForTheBalancer(t *testing.T) {
-	defer func(c *http.Client) { http.DefaultClient = c }(http.DefaultClient)
+	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		network := memnet.New(time.Millisecond)
-		http.DefaultClient = &http.Client{Transport: &http.Transport{DialContext: network.Host("operator").DialContext}}
-		ln, err := network.Host("balancer").Listen(":80")
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
+		ln := testenv.Listen(t)
+		ctx, cancel := context.WithCancel(testenv.Context(t))
 		defer cancel()
 		asked := 0
 		admin := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -161,13 +158,13 @@ func TestWatchWaitsForTheBalancer(t *testing.T) {
 			}
 		})}
 		go admin.Serve(ln)
-		a := &adminClient{addr: "balancer:80"}
+		a := &adminClient{addr: ln.Addr().String()}
 		var out strings.Builder
 		if err := watchOverview(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {
 			t.Errorf("%v\n%s", err, out.String())
 		}
 		admin.Close()
-		if err := watchOverview(t.Context(), a, &out); err == nil {
+		if err := watchOverview(testenv.Context(t), a, &out); err == nil {
 			t.Error("a balancer that was never there is waited for")
 		}
 	})
@@ -175,24 +172,26 @@ func TestWatchWaitsForTheBalancer(t *testing.T) {
 
 func TestStatusShowsAbsentDrains(t *testing.T) {
 	t.Parallel()
-	const line = "Absent server \"go\\x1b\" is still drained; its successor gets no sessions until you undrain it.\n"
-	for _, c := range []struct {
-		name   string
-		absent []string // nil: the balancer does not have the route
-		want   string
-	}{
-		{"an earlier version", nil, ""},
-		{"one", []string{"go\x1b"}, line},
-		{"many", slices.Repeat([]string{"go\x1b"}, 12), strings.Repeat(line, 10) + "GET /absent-drains at the admin address lists these and 2 more.\n"},
-	} {
-		routes := http.NewServeMux()
-		routes.HandleFunc("/comets", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("[]")) })
-		if c.absent != nil {
-			routes.HandleFunc("/absent-drains", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.absent) })
+	testenv.Run(t, func(t *testing.T) {
+		const line = "Absent server \"go\\x1b\" is still drained; its successor gets no sessions until you undrain it.\n"
+		for _, c := range []struct {
+			name   string
+			absent []string // nil: the balancer does not have the route
+			want   string
+		}{
+			{"an earlier version", nil, ""},
+			{"one", []string{"go\x1b"}, line},
+			{"many", slices.Repeat([]string{"go\x1b"}, 12), strings.Repeat(line, 10) + "GET /absent-drains at the admin address lists these and 2 more.\n"},
+		} {
+			routes := http.NewServeMux()
+			routes.HandleFunc("/comets", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("[]")) })
+			if c.absent != nil {
+				routes.HandleFunc("/absent-drains", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.absent) })
+			}
+			status, out, said := runProgram(t, nil, "status", "--admin", strings.TrimPrefix(testenv.Serve(t, routes).URL, "http://"))
+			if _, got, _ := strings.Cut(out, "no comets\n"); status != cli.ExitDone || got != c.want {
+				t.Errorf("%s: got the status %d (%s) and %q, want 0 and %q", c.name, status, said, got, c.want)
+			}
 		}
-		status, out, said := runProgram(nil, "status", "--admin", strings.TrimPrefix(testenv.Serve(t, routes).URL, "http://"))
-		if _, got, _ := strings.Cut(out, "no comets\n"); status != cli.ExitDone || got != c.want {
-			t.Errorf("%s: got the status %d (%s) and %q, want 0 and %q", c.name, status, said, got, c.want)
-		}
-	}
+	})
 }
