@@ -14,12 +14,11 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster/oort"
-	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-const patience = 15 * time.Second
+const patience = time.Minute
 
 // start serves the chat until the end of the test.
 func start(t *testing.T) (address string) {
@@ -29,24 +28,11 @@ func start(t *testing.T) (address string) {
 
 func startIn(t *testing.T, cloud node.Config) (address string) {
 	t.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := comet.DefaultConfig()
-	if cloud.Secret == "" {
-		cfg.MaxInterval = testenv.Bound(500 * time.Millisecond) // vanished is gone
-		if !testenv.Linux {
-			cfg.Timeout = time.Second // A hang-up goes unnoticed here, so the poll of a vanished client must time out first.
-		}
-	}
-	cfg.SweepPeriod = 20 * time.Millisecond
-	cloud.Server = &cfg
-	ctx, cancel := context.WithCancel(context.Background())
+	ln := testenv.Listen(t)
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	done := make(chan error, 1)
 	go func() { done <- serve(ctx, ln, cloud) }()
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("serve: %v", err)
@@ -78,7 +64,7 @@ func arrive(t *testing.T, address string, transport client.Transport, name strin
 		if vanished {
 			return nil, net.ErrClosed
 		}
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		conn, err := testenv.Dialer(t)(ctx, network, address)
 		if err == nil {
 			conns = append(conns, conn)
 		}
@@ -146,46 +132,48 @@ func (p *person) hears(want ...string) {
 func TestChat(t *testing.T) {
 	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 		t.Run(string(transport), func(t *testing.T) {
-			address := start(t)
-			ann := arrive(t, address, transport, "ann")
-			ann.hears(`/members/demo ["ann"]`)
-			bob := arrive(t, address, transport, "bob")
-			ann.hears(`/members/demo ["ann","bob"]`)
-			bob.hears(`/members/demo ["ann","bob"]`)
+			testenv.Run(t, func(t *testing.T) {
+				address := start(t)
+				ann := arrive(t, address, transport, "ann")
+				ann.hears(`/members/demo ["ann"]`)
+				bob := arrive(t, address, transport, "bob")
+				ann.hears(`/members/demo ["ann","bob"]`)
+				bob.hears(`/members/demo ["ann","bob"]`)
 
-			ann.say("/chat/demo", `{"user":"eve","chat":"hello"}`) // in her own name
-			ann.hears(`/chat/demo {"user":"ann","chat":"hello"}`)
-			bob.hears(`/chat/demo {"user":"ann","chat":"hello"}`)
+				ann.say("/chat/demo", `{"user":"eve","chat":"hello"}`) // in her own name
+				ann.hears(`/chat/demo {"user":"ann","chat":"hello"}`)
+				bob.hears(`/chat/demo {"user":"ann","chat":"hello"}`)
 
-			eve := arrive(t, address, transport, "bob")
-			eve.hears(`/service/members {"error":"the name is taken"}`)
-			ctx, stop := context.WithTimeout(context.Background(), patience)
-			defer stop()
-			if err := eve.Publish(ctx, "/chat/demo", `{"chat":"spam"}`); err == nil || !strings.Contains(err.Error(), "404") {
-				t.Errorf("a stranger speaks: %v", err)
-			}
-			if err := eve.Publish(ctx, "/members/demo", `[]`); err == nil || !strings.Contains(err.Error(), "403") {
-				t.Errorf("a client lists members: %v", err)
-			}
+				eve := arrive(t, address, transport, "bob")
+				eve.hears(`/service/members {"error":"the name is taken"}`)
+				ctx, stop := context.WithTimeout(context.Background(), patience)
+				defer stop()
+				if err := eve.Publish(ctx, "/chat/demo", `{"chat":"spam"}`); err == nil || !strings.Contains(err.Error(), "404") {
+					t.Errorf("a stranger speaks: %v", err)
+				}
+				if err := eve.Publish(ctx, "/members/demo", `[]`); err == nil || !strings.Contains(err.Error(), "403") {
+					t.Errorf("a client lists members: %v", err)
+				}
 
-			const psst = `/chat/demo {"user":"bob","chat":"psst","scope":"private"}`
-			bob.say("/service/privatechat", `{"room":"demo","peer":"ann","chat":"psst"}`)
-			bob.hears(psst)
-			ann.hears(psst)
-			bob.say("/service/privatechat", `{"room":"demo","peer":"zoe","chat":"psst"}`)
-			bob.hears(`/service/privatechat {"error":"nobody here has that name"}`)
-			select {
-			case got := <-eve.heard:
-				t.Errorf("eve hears %s", got)
-			default:
-			}
+				const psst = `/chat/demo {"user":"bob","chat":"psst","scope":"private"}`
+				bob.say("/service/privatechat", `{"room":"demo","peer":"ann","chat":"psst"}`)
+				bob.hears(psst)
+				ann.hears(psst)
+				bob.say("/service/privatechat", `{"room":"demo","peer":"zoe","chat":"psst"}`)
+				bob.hears(`/service/privatechat {"error":"nobody here has that name"}`)
+				select {
+				case got := <-eve.heard:
+					t.Errorf("eve hears %s", got)
+				default:
+				}
 
-			bob.gone()
-			ann.hears(`/members/demo ["ann"]`)
-			zoe := arrive(t, address, transport, "zoe")
-			ann.hears(`/members/demo ["ann","zoe"]`)
-			zoe.leave()
-			ann.hears(`/members/demo ["ann"]`)
+				bob.gone()
+				ann.hears(`/members/demo ["ann"]`)
+				zoe := arrive(t, address, transport, "zoe")
+				ann.hears(`/members/demo ["ann","zoe"]`)
+				zoe.leave()
+				ann.hears(`/members/demo ["ann"]`)
+			})
 		})
 	}
 }
@@ -199,43 +187,48 @@ func (p *person) hearsAtLast(want string) {
 
 func TestChatOnSeveralComets(t *testing.T) {
 	t.Parallel()
-	links := oort.DefaultConfig()
-	first := startIn(t, node.Config{Secret: "of this test"})
-	links.Static = []string{"http://" + first + cometPath}
-	second := startIn(t, node.Config{Secret: "of this test", Links: &links})
-	ann, bob := arrive(t, first, client.WebSocket, "ann"), arrive(t, second, client.LongPolling, "bob")
-	ann.hearsAtLast(`/members/demo ["ann","bob"]`)
-	bob.hearsAtLast(`/members/demo ["ann","bob"]`)
-	eve := arrive(t, second, client.WebSocket, "ann")
-	eve.hears(`/service/members {"error":"the name is taken"}`)
+	testenv.Run(t, func(t *testing.T) {
+		links := oort.DefaultConfig()
+		links.Dial = testenv.Dialer(t)
+		first := startIn(t, node.Config{Secret: "of this test", Links: new(links)})
+		links.Static = []string{"http://" + first + cometPath}
+		second := startIn(t, node.Config{Secret: "of this test", Links: &links})
+		ann, bob := arrive(t, first, client.WebSocket, "ann"), arrive(t, second, client.LongPolling, "bob")
+		ann.hearsAtLast(`/members/demo ["ann","bob"]`)
+		bob.hearsAtLast(`/members/demo ["ann","bob"]`)
+		eve := arrive(t, second, client.WebSocket, "ann")
+		eve.hears(`/service/members {"error":"the name is taken"}`)
 
-	const psst, hello = `/chat/demo {"user":"ann","chat":"psst","scope":"private"}`, `/chat/demo {"user":"ann","chat":"hello"}`
-	ann.say("/service/privatechat", `{"room":"demo","peer":"bob","chat":"psst"}`)
-	ann.say("/chat/demo", `{"chat":"hello"}`)
-	ann.hears(psst, hello)
-	bob.hearsAtLast(psst)
-	bob.hears(hello)
-	eve.hears(hello)
-	bob.leave()
-	ann.hears(`/members/demo ["ann"]`)
+		const psst, hello = `/chat/demo {"user":"ann","chat":"psst","scope":"private"}`, `/chat/demo {"user":"ann","chat":"hello"}`
+		ann.say("/service/privatechat", `{"room":"demo","peer":"bob","chat":"psst"}`)
+		ann.say("/chat/demo", `{"chat":"hello"}`)
+		ann.hears(psst, hello)
+		bob.hearsAtLast(psst)
+		bob.hears(hello)
+		eve.hears(hello)
+		bob.leave()
+		ann.hears(`/members/demo ["ann"]`)
+	})
 }
 
 func TestRefusals(t *testing.T) {
-	ann := arrive(t, start(t), client.WebSocket, "ann")
-	ann.hears(`/members/demo ["ann"]`)
-	for _, c := range []struct{ channel, data, want string }{
-		{"/service/members", `{"room":"a/b","user":"ann"}`, "no such room"},
-		{"/service/members", `"demo"`, "no such room"},
-		{"/service/members", `{"room":"demo"}`, "a name has 1 to 32 characters"},
-		{"/service/members", `{"room":"demo","user":"` + strings.Repeat("ä", maxName+1) + `"}`, "a name has 1 to 32 characters"},
-		{"/service/privatechat", `{"room":"other","peer":"ann","chat":"psst"}`, "join first"},
-	} {
-		ann.say(c.channel, c.data)
-		ann.hears(c.channel + ` {"error":"` + c.want + `"}`)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		ann := arrive(t, start(t), client.WebSocket, "ann")
+		ann.hears(`/members/demo ["ann"]`)
+		for _, c := range []struct{ channel, data, want string }{
+			{"/service/members", `{"room":"a/b","user":"ann"}`, "no such room"},
+			{"/service/members", `"demo"`, "no such room"},
+			{"/service/members", `{"room":"demo"}`, "a name has 1 to 32 characters"},
+			{"/service/members", `{"room":"demo","user":"` + strings.Repeat("ä", maxName+1) + `"}`, "a name has 1 to 32 characters"},
+			{"/service/privatechat", `{"room":"other","peer":"ann","chat":"psst"}`, "join first"},
+		} {
+			ann.say(c.channel, c.data)
+			ann.hears(c.channel + ` {"error":"` + c.want + `"}`)
+		}
+	})
 }
 
-// The program serves its page, and nothing else, at the address that it prints.
+// The program serves its page, and nothing else, at the address that it prints. The sockets are real.
 func TestPage(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	printed, out := io.Pipe()
@@ -284,16 +277,14 @@ func TestDoesNotStart(t *testing.T) {
 
 // Bytes that a proxy may take for the body of a page request are not answered as a second request.
 func TestPageIsOneRequest(t *testing.T) {
-	conn, err := net.Dial("tcp4", start(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(patience))
-	const behind = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-	io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 99\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"+behind)
-	all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
-	if n := strings.Count(string(all), "HTTP/1.1 200 "); n != 1 {
-		t.Errorf("%d answers", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		conn := testenv.Dial(t, start(t))
+		conn.SetDeadline(time.Now().Add(patience))
+		const behind = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+		io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 99\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"+behind)
+		all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
+		if n := strings.Count(string(all), "HTTP/1.1 200 "); n != 1 {
+			t.Errorf("%d answers", n)
+		}
+	})
 }

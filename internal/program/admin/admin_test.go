@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestAdmin(t *testing.T) {
@@ -64,56 +65,51 @@ func TestAdmin(t *testing.T) {
 
 // Health checks of proxies may use HTTP/1.0, omit the host, and expect no body.
 func TestChecksOfProxies(t *testing.T) {
-	unready := errors.New("not yet")
-	for _, c := range []struct {
-		request, token string
-		ready          error
-		want           string // how the answer begins, and ends
-		body           string
-	}{
-		{request: "GET /readyz HTTP/1.0", want: "200", body: "ready\n"},
-		{request: "GET /healthz HTTP/1.0", ready: unready, want: "200", body: "ok\n"},
-		{request: "GET /readyz HTTP/1.0", ready: unready, want: "503", body: "not yet\n"},
-		{request: "OPTIONS / HTTP/1.0", want: "200"},
-		{request: "OPTIONS / HTTP/1.0", ready: unready, want: "503"},
-		{request: "OPTIONS /readyz HTTP/1.0", ready: unready, want: "503"},
-		{request: "OPTIONS /healthz HTTP/1.1\r\nHost: localhost", want: "200"},
-		{request: "OPTIONS /readyz HTTP/1.1\r\nHost: balancer.example", token: "t", want: "200"},
-		{request: "OPTIONS /readyz HTTP/1.1\r\nHost: evil.example", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
-		{request: "GET /metrics HTTP/1.0", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
-		{request: "GET /metrics HTTP/1.0", token: "t", want: "401", body: "missing or wrong admin token; send it as Authorization: Bearer TOKEN\n"},
-		{request: "GET /log-level HTTP/1.0", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
-		{request: "GET / HTTP/1.1\r\nHost: localhost", want: "404", body: "404 page not found\n"},
-		{request: "OPTIONS /metrics HTTP/1.1\r\nHost: localhost", want: "405", body: "method not allowed; use GET, HEAD\n"},
-		{request: "POST /readyz HTTP/1.1\r\nHost: localhost", want: "405", body: "method not allowed; use GET, HEAD, OPTIONS\n"},
-	} {
-		level := zap.NewAtomicLevel()
-		addr := serve(t, New(Config{Token: c.token, Metrics: prometheus.NewRegistry(), Ready: func() error { return c.ready }, LogLevel: &level}))
-		conn, err := net.Dial("tcp4", addr)
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		unready := errors.New("not yet")
+		for _, c := range []struct {
+			request, token string
+			ready          error
+			want           string // how the answer begins, and ends
+			body           string
+		}{
+			{request: "GET /readyz HTTP/1.0", want: "200", body: "ready\n"},
+			{request: "GET /healthz HTTP/1.0", ready: unready, want: "200", body: "ok\n"},
+			{request: "GET /readyz HTTP/1.0", ready: unready, want: "503", body: "not yet\n"},
+			{request: "OPTIONS / HTTP/1.0", want: "200"},
+			{request: "OPTIONS / HTTP/1.0", ready: unready, want: "503"},
+			{request: "OPTIONS /readyz HTTP/1.0", ready: unready, want: "503"},
+			{request: "OPTIONS /healthz HTTP/1.1\r\nHost: localhost", want: "200"},
+			{request: "OPTIONS /readyz HTTP/1.1\r\nHost: balancer.example", token: "t", want: "200"},
+			{request: "OPTIONS /readyz HTTP/1.1\r\nHost: evil.example", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
+			{request: "GET /metrics HTTP/1.0", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
+			{request: "GET /metrics HTTP/1.0", token: "t", want: "401", body: "missing or wrong admin token; send it as Authorization: Bearer TOKEN\n"},
+			{request: "GET /log-level HTTP/1.0", want: "403", body: "unknown host name; use a loopback address or set an admin token\n"},
+			{request: "GET / HTTP/1.1\r\nHost: localhost", want: "404", body: "404 page not found\n"},
+			{request: "OPTIONS /metrics HTTP/1.1\r\nHost: localhost", want: "405", body: "method not allowed; use GET, HEAD\n"},
+			{request: "POST /readyz HTTP/1.1\r\nHost: localhost", want: "405", body: "method not allowed; use GET, HEAD, OPTIONS\n"},
+		} {
+			level := zap.NewAtomicLevel()
+			addr := serve(t, New(Config{Token: c.token, Metrics: prometheus.NewRegistry(), Ready: func() error { return c.ready }, LogLevel: &level}))
+			conn := testenv.Dial(t, addr)
+			conn.SetDeadline(time.Now().Add(10 * time.Second))
+			io.WriteString(conn, c.request+"\r\nConnection: close\r\n\r\n")
+			all, err := io.ReadAll(conn)
+			head, body, _ := strings.Cut(string(all), "\r\n\r\n")
+			if strings.Contains(strings.ToLower(head), "www-") && !strings.Contains(head, "\r\nWWW-Authenticate: Bearer\r\n") {
+				t.Errorf("%q: %q", c.request, head)
+			}
+			if _, status, _ := strings.Cut(head, " "); !strings.HasPrefix(status, c.want+" ") || body != c.body {
+				t.Errorf("%q: %q, %v", c.request, all, err)
+			}
 		}
-		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(10 * time.Second))
-		io.WriteString(conn, c.request+"\r\nConnection: close\r\n\r\n")
-		all, err := io.ReadAll(conn)
-		head, body, _ := strings.Cut(string(all), "\r\n\r\n")
-		if strings.Contains(strings.ToLower(head), "www-") && !strings.Contains(head, "\r\nWWW-Authenticate: Bearer\r\n") {
-			t.Errorf("%q: %q", c.request, head)
-		}
-		if _, status, _ := strings.Cut(head, " "); !strings.HasPrefix(status, c.want+" ") || body != c.body {
-			t.Errorf("%q: %q, %v", c.request, all, err)
-		}
-	}
+	})
 }
 
 // serve has an admin served until the test ends.
 func serve(t *testing.T, a *Admin) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- a.Serve(ctx, ln) }()
@@ -126,29 +122,27 @@ func serve(t *testing.T, a *Admin) (addr string) {
 
 // A request that follows a body of ambiguous length is not answered.
 func TestOneRequestIsOne(t *testing.T) {
-	level := zap.NewAtomicLevel()
-	addr := serve(t, New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level}))
-	const inside = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-	for _, c := range []struct {
-		name, sent string
-		answers    int
-	}{
-		{"no body", "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n", 2},
-		{"a length and chunks", "PUT /log-level HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\nTransfer-Encoding: chunked\r\n\r\n10\r\n{\"level\":\"info\"}\r\n0\r\n\r\n", 1},
-		{"a length behind a bare LF", "GET /readyz HTTP/1.1\r\nHost: localhost\r\nX: 1\nContent-Length: 2\r\n\r\n[]", 1},
-	} {
-		conn, err := net.Dial("tcp4", addr)
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		level := zap.NewAtomicLevel()
+		addr := serve(t, New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level}))
+		const inside = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+		for _, c := range []struct {
+			name, sent string
+			answers    int
+		}{
+			{"no body", "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n", 2},
+			{"a length and chunks", "PUT /log-level HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\nTransfer-Encoding: chunked\r\n\r\n10\r\n{\"level\":\"info\"}\r\n0\r\n\r\n", 1},
+			{"a length behind a bare LF", "GET /readyz HTTP/1.1\r\nHost: localhost\r\nX: 1\nContent-Length: 2\r\n\r\n[]", 1},
+		} {
+			conn := testenv.Dial(t, addr)
+			conn.SetDeadline(time.Now().Add(10 * time.Second))
+			io.WriteString(conn, c.sent+inside)
+			all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
+			if got := string(all); !strings.HasPrefix(got, "HTTP/1.1 200 ") || strings.Count(got, "HTTP/1.1 ") != c.answers {
+				t.Errorf("%s: answered %q", c.name, got)
+			}
 		}
-		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(10 * time.Second))
-		io.WriteString(conn, c.sent+inside)
-		all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
-		if got := string(all); !strings.HasPrefix(got, "HTTP/1.1 200 ") || strings.Count(got, "HTTP/1.1 ") != c.answers {
-			t.Errorf("%s: answered %q", c.name, got)
-		}
-	}
+	})
 }
 
 func TestSpellingsOfBearer(t *testing.T) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -61,6 +62,17 @@ func TestLogLevel(t *testing.T) {
 	}
 }
 
+// A trace ends early if its client has gone.
+func TestTrace(t *testing.T) {
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	w := httptest.NewRecorder()
+	New(Config{}).ServeHTTP(w, httptest.NewRequestWithContext(gone, http.MethodGet, "http://localhost/debug/pprof/trace?seconds=60", nil))
+	if w.Code != http.StatusOK || !strings.HasPrefix(w.Body.String(), "go 1.") {
+		t.Errorf("got %d %.100q, want 200 and a trace", w.Code, w.Body)
+	}
+}
+
 func TestProfilesAndQueries(t *testing.T) {
 	level := zap.NewAtomicLevel()
 	a := New(Config{Token: "t", Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level,
@@ -81,7 +93,6 @@ func TestProfilesAndQueries(t *testing.T) {
 		{"/debug/pprof/goroutine?debug=1", 200, "goroutine profile"},
 		{"/debug/pprof/heap", 200, ""},
 		{"/debug/pprof/cmdline", 200, ""},
-		{"/debug/pprof/trace?seconds=1", 200, "go 1."},
 		{"/debug/pprof/profile?seconds=3600", 400, "from 0 to 60"},
 		{"/debug/pprof/nothing", 404, ""},
 		{"/things?limit=7", 200, "[7]\n"},
