@@ -233,3 +233,14 @@ func TestToolsTryAgainUntilTheirTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedPubFails(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		pub := start(t, nil, nil, "pub", "http://"+testenv.Addr(t)+"/cometd", "/a", "1")
+		pub.says(pub.stderr, "trying again")
+		if status := pub.stop(); status != 1 || !strings.Contains(pub.stderr.String(), "interrupted") {
+			t.Errorf("got status %d and %q, want 1 and a word of the interruption", status, pub.stderr)
+		}
+	})
+}

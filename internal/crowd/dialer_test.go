@@ -79,3 +79,13 @@ func TestInvalidURL(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyClientsOfALocalServerHaveOwnAddresses(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		for url, want := range map[string]bool{"http://127.0.0.1/": true, "http://192.0.2.1/": false} {
+			if got := dialer(t, url, nil, "").SourceAddr(0); (got != nil) != want {
+				t.Errorf("%s: got the source address %v, want one: %v", url, got, want)
+			}
+		}
+	})
+}

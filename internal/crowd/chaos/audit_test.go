@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,9 +44,11 @@ func TestResumeCatchesUp(t *testing.T) {
 		server, log, cfg := startDurableComet(t, "/chaos/**")
 		// The subscribers lose their sessions before the first message, and get none until the last has been kept.
 		var first sync.Once
+		var hasBegun atomic.Bool
 		server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool {
 			if bayeux.KindOf(m.Channel) == bayeux.Broadcast {
 				first.Do(func() {
+					hasBegun.Store(true)
 					for _, s := range server.AllSessions() {
 						if len(s.Subscriptions()) > 0 {
 							s.Expire()
@@ -53,8 +56,7 @@ func TestResumeCatchesUp(t *testing.T) {
 					}
 				})
 			}
-			kept := len(log.Records())
-			return m.Channel != bayeux.MetaHandshake || kept == 0 || kept == 100
+			return m.Channel != bayeux.MetaHandshake || !hasBegun.Load() || len(log.Records()) == 100
 		}})
 		r := mustRun(t, cfg)
 		if o := r.Total; r.Broken() != nil || o.Hit != cfg.Clients || o.Delivered != 500 || o.CaughtUp == 0 {

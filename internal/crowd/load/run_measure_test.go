@@ -1,7 +1,10 @@
 package load
 
 import (
+	"bytes"
 	"errors"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -200,6 +203,23 @@ func TestALostPublisherEndsTheRun(t *testing.T) {
 			if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, errPublisher) {
 				t.Errorf("%s: %v", transport, err)
 			}
+		}
+	})
+}
+
+func TestAFailedPublishEndsTheRun(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		f.Request = func(r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if bytes.Contains(body, []byte(`"data"`)) {
+				panic(http.ErrAbortHandler)
+			}
+			r.Body = io.NopCloser(bytes.NewReader(body))
+		}
+		if _, err := Run(testenv.Context(t), quickConfig(f.URL, LongPolling)); !errors.Is(err, errPublisher) {
+			t.Errorf("got %v, want %v", err, errPublisher)
 		}
 	})
 }
