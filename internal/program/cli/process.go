@@ -18,8 +18,8 @@ import (
 )
 
 // signalDebounce is the time in which several signals count as one. Some tools (timeout, many supervisors)
-// signal the process and then its whole group.
-const signalDebounce = 500 * time.Millisecond
+// signal the process and then its whole group. Tests change it.
+var signalDebounce = 500 * time.Millisecond
 
 // SignalContext returns a context that ends with the first SIGINT or SIGTERM. After a second one,
 // more than signalDebounce later, the process logs a line and exits at once with status ExitFailed. stop

@@ -28,6 +28,10 @@ func TestMain(m *testing.M) {
 	case "confined":
 		os.Exit(printMemoryLimit())
 	case "obedient", "slow", "stubborn":
+		signalDebounce = time.Millisecond
+		if os.Getenv(childVar) == "slow" {
+			signalDebounce = time.Hour // A busy machine may keep its two signals far apart.
+		}
 		p := Program{Name: "child", Default: "wait", Commands: []Command{{Name: "wait", Declare: func(*Settings) Action {
 			return Action{Run: func(ctx context.Context, call Call) error {
 				came := make(chan os.Signal, 2)
@@ -94,7 +98,7 @@ func TestSignals(t *testing.T) {
 				}
 			}
 			if c.child == "stubborn" {
-				again := time.NewTicker(signalDebounce / 2)
+				again := time.NewTicker(10 * time.Millisecond)
 				defer again.Stop()
 				go func() {
 					for {
