@@ -122,7 +122,7 @@ func TestDemoPageHasTheSettingsOfTheBalancer(t *testing.T) {
 					return
 				}
 				for origin, want := range map[string]int{"http://show.example": http.StatusNotFound, "http://evil.example": http.StatusForbidden} {
-					req, err := http.NewRequestWithContext(testenv.Context(t), http.MethodPost, "http://"+ports.Listen+"/demo/comets/x/kill", nil)
+					req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+ports.Listen+"/demo/comets/x/kill", nil)
 					if err != nil {
 						t.Fatal(err)
 					}

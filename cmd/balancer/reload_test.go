@@ -224,7 +224,7 @@ func TestWhenTheFileIsWatched(t *testing.T) {
 		}
 		var said strings.Builder
 		call := cli.Call{Args: strings.Fields(args), Stdout: &said, Stderr: &said, LookupEnv: func(string) (string, bool) { return "", false }}
-		if status := p.Run(testenv.Context(t), call); status != cli.ExitDone {
+		if status := p.Run(t.Context(), call); status != cli.ExitDone {
 			t.Errorf("%s: status %d: %s", args, status, said.String())
 		}
 	}

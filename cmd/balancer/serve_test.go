@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// This test uses real sockets.
+// On real sockets, the program forwards a request, reports its comets, and ends.
 func TestServeAndStatus(t *testing.T) {
 	t.Parallel()
 	comet := fakeComet(t)

@@ -8,6 +8,14 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
+// serveDurably starts a comet and waits until it has its store, so that no request has to wait for the start of NATS.
+func serveDurably(t *testing.T, args ...string) *served {
+	t.Helper()
+	m := serve(t, append(args, "--admin", "127.0.0.1:0", "--max-interval", patience.String())...)
+	m.until("the store is up", func() bool { return m.metric("halley_comet_store_up") == "1" })
+	return m
+}
+
 func TestDurableChannelsOutliveTheComet(t *testing.T) {
 	t.Parallel()
 	addr := testenv.Addr(t)
@@ -17,12 +25,12 @@ func TestDurableChannelsOutliveTheComet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", where}
-			first := serve(t, args...)
+			first := serveDurably(t, args...)
 			if c := finish(t, "pub", "--timeout", patience.String(), "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
 				t.Fatalf("%s: %s", where, c.stderr)
 			}
 			first.stop()
-			second := serve(t, args...)
+			second := serveDurably(t, args...)
 			if answer := second.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
 				t.Errorf("%s: %s", where, answer)
 			}

@@ -14,7 +14,7 @@ func TestStoreRestore(t *testing.T) {
 	t.Parallel()
 	dir, ofThree := t.TempDir(), t.TempDir()
 	args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", "--store-dir", dir}
-	first := serve(t, args...)
+	first := serveDurably(t, args...)
 	if c := finish(t, "pub", "--timeout", patience.String(), "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
 		t.Fatal(c.stderr)
 	}
@@ -22,7 +22,7 @@ func TestStoreRestore(t *testing.T) {
 	if c := finish(t, "store-restore", dir); c.wait() != cli.ExitDone {
 		t.Fatal(c.stderr)
 	}
-	second := serve(t, args...)
+	second := serveDurably(t, args...)
 	defer second.stop()
 	if answer := second.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
 		t.Error(answer)
