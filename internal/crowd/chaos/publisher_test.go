@@ -41,7 +41,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 				r.tally.markStart(0)
 				p := &publisher{run: r, rooms: r.rooms, step: to.step, hasSession: make(chan struct{})}
 				p.setSession("s", &publishLink{opens: r.begin.Add(c.opens), answer: c.answer})
-				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute+resendPause/2) // It ends within a pause.
 				defer cancel()
 				p.publishOnSchedule(ctx, time.Second)
 				if got := r.countPublishes(*r.tally.windows.Load())[0]; got != c.want {

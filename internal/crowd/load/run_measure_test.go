@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -207,7 +208,7 @@ func TestALostPublisherEndsTheRun(t *testing.T) {
 	})
 }
 
-func TestAFailedPublishEndsTheRun(t *testing.T) {
+func TestAnAbortedPublishEndsTheRun(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		f := crowdtest.New(t)
@@ -220,6 +221,24 @@ func TestAFailedPublishEndsTheRun(t *testing.T) {
 		}
 		if _, err := Run(testenv.Context(t), quickConfig(f.URL, LongPolling)); !errors.Is(err, errPublisher) {
 			t.Errorf("got %v, want %v", err, errPublisher)
+		}
+	})
+}
+
+func TestAPublishThatCannotBeSentEndsTheRun(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		f.Header = func(h http.Header) { h.Set("Connection", "close") }
+		cfg := quickConfig(f.URL, LongPolling)
+		cfg.WarmUp = 55 * time.Millisecond // It ends between two messages.
+		cfg.Log = func(line string) {
+			if strings.HasPrefix(line, "measuring") {
+				f.Listener.Close()
+			}
+		}
+		if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, errPublisher) || !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("got %v, want %v because the connection was refused", err, errPublisher)
 		}
 	})
 }
