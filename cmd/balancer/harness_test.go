@@ -7,10 +7,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/signal"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,10 +17,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The first call of Notify starts a goroutine that never ends, so it must not come from a test in virtual time.
-	unused := make(chan os.Signal, 1)
-	signal.Notify(unused, syscall.SIGHUP)
-	signal.Stop(unused)
 	testenv.SideBySide()
 	m.Run()
 }
@@ -140,15 +134,10 @@ func status(t *testing.T, url string) int {
 	return resp.StatusCode
 }
 
-// await waits for a condition that nothing announces. It looks less and less often, because a look may cost a request.
+// await waits for a condition that nothing announces.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	pause := time.Millisecond
-	testenv.Until(t, patience, what, func() bool {
-		time.Sleep(pause)
-		pause = min(2*pause, 200*time.Millisecond)
-		return holds()
-	})
+	testenv.Until(t, patience, what, holds)
 }
 
 func runProgram(tb testing.TB, env map[string]string, args ...string) (status int, stdout, stderr string) {

@@ -179,15 +179,10 @@ func (m *served) metric(name string) string {
 	return ""
 }
 
-// until waits for a condition that nothing announces. It looks less and less often, because a look costs a request.
+// until waits for a condition that nothing announces.
 func (m *served) until(what string, holds func() bool) {
 	m.t.Helper()
-	pause := time.Millisecond
-	testenv.Until(m.t, patience, what, func() bool {
-		time.Sleep(pause)
-		pause = min(2*pause, 200*time.Millisecond)
-		return holds()
-	}, m.stderr.String)
+	testenv.Until(m.t, patience, what, holds, m.stderr.String)
 }
 
 // subscribed waits until a client has subscribed to the channel and has its reply:

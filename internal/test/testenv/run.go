@@ -2,6 +2,8 @@ package testenv
 
 import (
 	"context"
+	"os"
+	"os/signal"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -29,7 +31,7 @@ func Run(t *testing.T, test func(*testing.T)) {
 		test(t)
 		return
 	}
-	startDateClock()
+	startEndlessGoroutines()
 	if Race {
 		defer useOneProcessor()()
 	}
@@ -48,9 +50,14 @@ func Run(t *testing.T, test func(*testing.T)) {
 // fasthttpLinger is more than the time for which goroutines of fasthttp sleep after their server or client has stopped.
 const fasthttpLinger = time.Minute
 
-// startDateClock makes fasthttp start the goroutine that updates its Date header. That goroutine never ends, so it must
-// not be started in virtual time.
-var startDateClock = sync.OnceFunc(func() { new(fasthttp.ResponseHeader).Header() })
+// startEndlessGoroutines starts the goroutines that libraries start at their first use and never end, because that must
+// not happen in virtual time. One updates fasthttp's Date header, and others deliver signals.
+var startEndlessGoroutines = sync.OnceFunc(func() {
+	new(fasthttp.ResponseHeader).Header()
+	unused := make(chan os.Signal, 1)
+	signal.Notify(unused, os.Interrupt)
+	signal.Stop(unused)
+})
 
 // simulation is the surroundings of a test in virtual time.
 type simulation struct {
