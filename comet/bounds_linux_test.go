@@ -1,4 +1,4 @@
-//go:build bounds
+//go:build bounds && full
 
 package comet
 
@@ -6,7 +6,9 @@ import "testing"
 
 // A balancer that half-closes a poll gets its answer without clientGonePause.
 func TestHalfClosedBound(t *testing.T) {
-	if took := testHalfClosed(t); took >= clientGonePause {
-		t.Errorf("a balancer waited %v", took)
+	for _, secure := range []bool{false, true} {
+		if took := testHalfClosed(t, secure, fromBalancer); took >= clientGonePause {
+			t.Errorf("TLS %t: a balancer waited %v, want less than %v", secure, took, clientGonePause)
+		}
 	}
 }

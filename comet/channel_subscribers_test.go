@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Whether few or many, subscriptions are found by name, and are gone when removed.
@@ -40,15 +41,17 @@ func TestSubscriptions(t *testing.T) {
 // way when it did.
 func TestTheEndedCannotSubscribe(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	s := f.session(f.connected("/b"))
-	f.DropSession(s.id)
-	if _, bad := f.channels.subscribe(s, false, "/c"); bad != bayeux.ErrorSubscribeFailed {
-		t.Errorf("%q", bad)
-	}
-	if n := s.subscriptions.len(); n != 0 {
-		t.Errorf("%d subscriptions", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		s := f.session(f.connected("/b"))
+		f.DropSession(s.id)
+		if _, bad := f.channels.subscribe(s, false, "/c"); bad != bayeux.ErrorSubscribeFailed {
+			t.Errorf("%q", bad)
+		}
+		if n := s.subscriptions.len(); n != 0 {
+			t.Errorf("%d subscriptions", n)
+		}
+	})
 }
 
 // subscribeMany subscribes to names made of format, 500 at a time.
@@ -65,22 +68,26 @@ func (f *fixture) subscribeMany(id, format string, n int) (last string) {
 
 func TestLimitOfSubscriptions(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id := f.connected()
-	mustHold(t, f.subscribeMany(id, "/c/%d", 1000), `"successful":true`)
-	mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/more"}]`), `"successful":false,"error":"403:denied_by_limit:subscribe_denied"`)
-	mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c/7"}]`), `"successful":true`) // has it
-	f.post(id, `[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/c/7"}]`)
-	mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/more"}]`), `"successful":true`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected()
+		mustHold(t, f.subscribeMany(id, "/c/%d", 1000), `"successful":true`)
+		mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/more"}]`), `"successful":false,"error":"403:denied_by_limit:subscribe_denied"`)
+		mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c/7"}]`), `"successful":true`) // has it
+		f.post(id, `[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/c/7"}]`)
+		mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/more"}]`), `"successful":true`)
+	})
 }
 
 func TestLimitOfChannels(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(c *Config) { c.MaxChannels = 2 })
-	a, b := f.connected("/a", "/b"), f.connected("/a")
-	mustHold(t, f.post(b, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`), "403:denied_by_limit:create_denied")
-	f.post(a, `[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/b"}]`)
-	mustHold(t, f.post(b, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`), `"successful":true`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.MaxChannels = 2 })
+		a, b := f.connected("/a", "/b"), f.connected("/a")
+		mustHold(t, f.post(b, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`), "403:denied_by_limit:create_denied")
+		f.post(a, `[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/b"}]`)
+		mustHold(t, f.post(b, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`), `"successful":true`)
+	})
 }
 
 // Other comets speak for many clients, and are not limited.
@@ -101,81 +108,90 @@ func TestPeersAreNotLimited(t *testing.T) {
 
 // Service channels and channels without subscribers keep no memory. Nor do subscriptions beyond the limit, which fail.
 func TestMillionsOfNamesFromOneClient(t *testing.T) {
-	f := start(t, nil)
-	id := f.connected()
-	s := f.session(id)
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	flood := func(from, to int) {
-		for i := from; i < to; i++ {
-			x := &exchange{srv: f.Server, session: s}
-			x.handleMessages([]bayeux.Message{
-				{Channel: fmt.Sprintf("/service/%d", i), ClientID: id, Data: "1"},
-				{Channel: fmt.Sprintf("/nobody/%d", i), ClientID: id, Data: "1", Raw: "{}"},
-				{Channel: bayeux.MetaSubscribe, ClientID: id, Subscription: bayeux.RawJSON(fmt.Sprintf(`"/service/%d"`, i))},
-				{Channel: bayeux.MetaSubscribe, ClientID: id, Subscription: bayeux.RawJSON(fmt.Sprintf(`"/c/%d"`, i))},
-			})
-			last := x.replies[3]
-			if (i < 1000) != last.Successful || (i >= 1000 && last.Error != "403:denied_by_limit:subscribe_denied") {
-				t.Fatalf("subscription %d: %+v", i, last)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected()
+		s := f.session(id)
+		heap := func() uint64 {
+			runtime.GC()
+			var m runtime.MemStats
+			runtime.ReadMemStats(&m)
+			return m.HeapAlloc
+		}
+		flood := func(from, to int) {
+			for i := from; i < to; i++ {
+				x := &exchange{srv: f.Server, session: s}
+				x.handleMessages([]bayeux.Message{
+					{Channel: fmt.Sprintf("/service/%d", i), ClientID: id, Data: "1"},
+					{Channel: fmt.Sprintf("/nobody/%d", i), ClientID: id, Data: "1", Raw: "{}"},
+					{Channel: bayeux.MetaSubscribe, ClientID: id, Subscription: bayeux.RawJSON(fmt.Sprintf(`"/service/%d"`, i))},
+					{Channel: bayeux.MetaSubscribe, ClientID: id, Subscription: bayeux.RawJSON(fmt.Sprintf(`"/c/%d"`, i))},
+				})
+				last := x.replies[3]
+				if (i < 1000) != last.Successful || (i >= 1000 && last.Error != "403:denied_by_limit:subscribe_denied") {
+					t.Fatalf("subscription %d: %+v", i, last)
+				}
 			}
 		}
-	}
-	flood(0, 2000)
-	before := heap()
-	flood(2000, 52_000)
-	if grown := int64(heap()) - int64(before); grown > 1<<20 {
-		t.Errorf("200,000 messages leave %d bytes behind", grown)
-	}
-	if n := s.subscriptions.len(); n != 1000 {
-		t.Errorf("%d subscriptions", n)
-	}
+		flood(0, 2000)
+		before := heap()
+		flood(2000, 52_000)
+		if grown := int64(heap()) - int64(before); grown > 1<<20 {
+			t.Errorf("200,000 messages leave %d bytes behind", grown)
+		}
+		if n := s.subscriptions.len(); n != 1000 {
+			t.Errorf("%d subscriptions", n)
+		}
+	})
 }
 
 func TestLimitOfSessions(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(c *Config) { c.MaxSessions = 2 })
-	id := f.handshake()
-	f.handshake()
-	mustBe(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake"}]`).body,
-		`[{"channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"handshake","interval":5000,"timeout":20000},"ext":{"halley.elsewhere":"full"}}]`)
-	if f.refusals(RefusedFull) != 1 {
-		t.Error("not counted")
-	}
-	f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`)
-	f.handshake()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.MaxSessions = 2 })
+		id := f.handshake()
+		f.handshake()
+		mustBe(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake"}]`).body,
+			`[{"channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"handshake","interval":5000,"timeout":20000},"ext":{"halley.elsewhere":"full"}}]`)
+		if f.refusals(RefusedFull) != 1 {
+			t.Error("not counted")
+		}
+		f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`)
+		f.handshake()
+	})
 }
 
 func TestDeepJSONIsRefused(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	deep := `[{"channel":"/b","data":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + `}]`
-	if r := f.request("POST", "/cometd", deep); r.status != 400 || f.refusals(RefusedDepth) != 1 {
-		t.Errorf("%d: %s", r.status, r.body)
-	}
-	c := f.ws()
-	c.say(deep)
-	if code := c.closed(); code != 1007 || f.refusals(RefusedDepth) != 2 {
-		t.Errorf("closed with %d", code)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		deep := `[{"channel":"/b","data":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + `}]`
+		if r := f.request("POST", "/cometd", deep); r.status != 400 || f.refusals(RefusedDepth) != 1 {
+			t.Errorf("%d: %s", r.status, r.body)
+		}
+		c := f.ws()
+		c.say(deep)
+		if code := c.closed(); code != 1007 || f.refusals(RefusedDepth) != 2 {
+			t.Errorf("closed with %d", code)
+		}
+	})
 }
 
 func TestLongNamesAreRefused(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id, long := f.connected(), "/"+strings.Repeat("a", bayeux.MaxChannelLen)
-	mustHold(t, f.post(id, `[{"channel":"`+long+`","clientId":"%","data":1}]`), "405::channel_invalid")
-	mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+long+`"}]`), "403::subscription_invalid")
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id, long := f.connected(), "/"+strings.Repeat("a", bayeux.MaxChannelLen)
+		mustHold(t, f.post(id, `[{"channel":"`+long+`","clientId":"%","data":1}]`), "405::channel_invalid")
+		mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+long+`"}]`), "403::subscription_invalid")
+	})
 }
 
 // A session whose client says nothing for MaxProcessing while its connect is held is
 // swept; any message begins that time anew.
 func TestMaxProcessing(t *testing.T) {
-	inBubbleOf(t, func(c *Config) { c.MaxProcessing = 30 * time.Second }, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, func(c *Config) { c.MaxProcessing = 30 * time.Second })
 		session := shake(t, s)
 		session.beginConnect(polled)
 		h, released := newPoll()
@@ -200,7 +216,8 @@ func TestMaxProcessing(t *testing.T) {
 
 // The sweeper comes every SweepPeriod.
 func TestSweepPeriod(t *testing.T) {
-	inBubbleOf(t, func(c *Config) { c.SweepPeriod = time.Minute }, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, func(c *Config) { c.SweepPeriod = time.Minute })
 		shake(t, s)
 		time.Sleep(59 * time.Second)
 		if s.Sessions() != 1 {
@@ -217,20 +234,22 @@ func TestSweepPeriod(t *testing.T) {
 // A socket that is closed between the handshake and the first connect, with or without
 // another message in between, leaves a session that expires (CometD's issue 1716).
 func TestSocketClosedBeforeTheFirstConnect(t *testing.T) {
-	for _, messages := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`} {
-		f := startTCP(t, nil)
-		c := f.ws()
-		c.say(handshakeBody)
-		c.id = clientID(t, c.hear())
-		if messages != "" {
-			c.say(messages)
-			mustHold(t, c.hear(), `"successful":true`)
+	testenv.Run(t, func(t *testing.T) {
+		for _, messages := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`} {
+			f := start(t, nil)
+			c := f.ws()
+			c.say(handshakeBody)
+			c.id = clientID(t, c.hear())
+			if messages != "" {
+				c.say(messages)
+				mustHold(t, c.hear(), `"successful":true`)
+			}
+			c.Close()
+			eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
+			f.sweepExpired(time.Now().Add(f.cfg.Interval + f.cfg.MaxInterval + time.Second))
+			if f.Sessions() != 0 {
+				t.Errorf("after %q: the session has not expired", messages)
+			}
 		}
-		c.Close()
-		eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
-		f.sweepExpired(time.Now().Add(f.cfg.Interval + f.cfg.MaxInterval + time.Second))
-		if f.Sessions() != 0 {
-			t.Errorf("after %q: the session has not expired", messages)
-		}
-	}
+	})
 }

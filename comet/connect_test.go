@@ -3,11 +3,14 @@ package comet
 import (
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // An older connect that is handled late does not replace the newer one, for which the client is waiting.
 func TestConnectThatIsArmedLate(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		session.beginConnect(polled)
 		_, older, _ := session.beginConnect(polled)
@@ -31,7 +34,8 @@ func TestConnectThatIsArmedLate(t *testing.T) {
 
 // An overtaken connect takes no messages: its client may have gone.
 func TestLateConnectTakesNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		session.beginConnect(polled)
 		_, older, _ := session.beginConnect(polled)
@@ -49,7 +53,8 @@ func TestLateConnectTakesNothing(t *testing.T) {
 // The reply to that connect, and what goes with it, still leave.
 func TestAnswerThatIsMadeLate(t *testing.T) {
 	for _, acks := range []bool{true, false} {
-		inBubble(t, func(t *testing.T, s *Server) {
+		testenv.Run(t, func(t *testing.T) {
+			s := startSweeper(t, nil)
 			session := shake(t, s)
 			if acks {
 				session.enableAcks(false)

@@ -12,7 +12,7 @@ import (
 
 // The check that the other tests rely on finds what is broken on purpose.
 func TestConsistencyCheck(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	const other = "/other"
 	for _, c := range []struct {
 		want   string
@@ -97,33 +97,35 @@ func TestConsistencyCheck(t *testing.T) {
 		}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
-			f := startTCP(t, nil)
-			s := f.Server
-			id := f.connected("/a")
-			f.poll(id, "BAYEUX_BROWSER=1")
-			f.waitHeld(id)
-			ws := f.ws().shake("/b")
-			holding, pushed := f.session(id), f.session(ws.id)
-			eventually(t, "the writer at rest", func() bool {
-				pushed.sock.mu.Lock()
-				defer pushed.sock.mu.Unlock()
-				return !pushed.sock.writing
-			})
-			s.flusher.Wait()
-			k := pushed.sock
-			change := func(f func()) {
-				for _, l := range []sync.Locker{&s.channels.mu, &holding.mu, &pushed.mu, &k.mu, &s.sessions.mu, &s.browsers.mu} {
-					l.Lock()
-					defer l.Unlock()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				s := f.Server
+				id := f.connected("/a")
+				f.poll(id, "BAYEUX_BROWSER=1")
+				f.waitHeld(id)
+				ws := f.ws().shake("/b")
+				holding, pushed := f.session(id), f.session(ws.id)
+				eventually(t, "the writer at rest", func() bool {
+					pushed.sock.mu.Lock()
+					defer pushed.sock.mu.Unlock()
+					return !pushed.sock.writing
+				})
+				s.flusher.Wait()
+				k := pushed.sock
+				change := func(f func()) {
+					for _, l := range []sync.Locker{&s.channels.mu, &holding.mu, &pushed.mu, &k.mu, &s.sessions.mu, &s.browsers.mu} {
+						l.Lock()
+						defer l.Unlock()
+					}
+					f()
 				}
-				f()
-			}
-			var repair func()
-			change(func() { repair = c.damage(s, holding, pushed) })
-			if err := f.consistencyCheck(); err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("found %v", err)
-			}
-			change(repair)
+				var repair func()
+				change(func() { repair = c.damage(s, holding, pushed) })
+				if err := f.consistencyCheck(); err == nil || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("found %v", err)
+				}
+				change(repair)
+			})
 		})
 	}
 }
@@ -171,7 +173,8 @@ func TestConsistencyOfWhatComesBack(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *Server) {
+			testenv.Run(t, func(t *testing.T) {
+				s := startSweeper(t, nil)
 				session := shake(t, s)
 				step(session, &socket{writeClosed: true})
 				mustBeConsistent(t, s)

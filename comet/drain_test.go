@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -28,113 +29,121 @@ const toldReply = `"successful":false,"error":"402::session_unknown","advice":{"
 
 func TestDrainSendsHeldPollsAway(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id := f.connected("/x")
-	held := f.held(id, `[{"channel":"/meta/connect","clientId":"%","id":"7"}]`)
-	f.waitHeld(id)
-	const stranger, elsewhere = `[{"channel":"/meta/connect","clientId":"nobody"}]`, `"ext":{"halley.elsewhere":"leaving"}`
-	if r := f.request("POST", "/cometd", stranger).body; strings.Contains(r, elsewhere) {
-		t.Errorf("before it drains: %s", r)
-	}
-	if left := f.Drain(t.Context()); left != 0 {
-		t.Errorf("%d are left", left)
-	}
-	r := receive(t, "the answer", held)
-	if r.status != 200 {
-		t.Errorf("status %d", r.status)
-	}
-	mustHold(t, r.body, `"id":"7"`, toldReply)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected("/x")
+		held := f.held(id, `[{"channel":"/meta/connect","clientId":"%","id":"7"}]`)
+		f.waitHeld(id)
+		const stranger, elsewhere = `[{"channel":"/meta/connect","clientId":"nobody"}]`, `"ext":{"halley.elsewhere":"leaving"}`
+		if r := f.request("POST", "/cometd", stranger).body; strings.Contains(r, elsewhere) {
+			t.Errorf("before it drains: %s", r)
+		}
+		if left := f.Drain(t.Context()); left != 0 {
+			t.Errorf("%d are left", left)
+		}
+		r := receive(t, "the answer", held)
+		if r.status != 200 {
+			t.Errorf("status %d", r.status)
+		}
+		mustHold(t, r.body, `"id":"7"`, toldReply)
 
-	// What was on its way is still taken, and the client is not taken back.
-	mustHold(t, f.post(id, `[{"channel":"/x","data":1,"clientId":"%","id":"8"}]`), `"successful":true`)
-	mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), toldReply)
-	mustHold(t, f.post(id, `[{"channel":"/meta/handshake"}]`), `"error":"403::handshake_denied"`, `"reconnect":"handshake"`, elsewhere)
-	mustHold(t, f.request("POST", "/cometd", stranger).body, toldReply, elsewhere) // so do balancers ask that have no gossip
+		// What was on its way is still taken, and the client is not taken back.
+		mustHold(t, f.post(id, `[{"channel":"/x","data":1,"clientId":"%","id":"8"}]`), `"successful":true`)
+		mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), toldReply)
+		mustHold(t, f.post(id, `[{"channel":"/meta/handshake"}]`), `"error":"403::handshake_denied"`, `"reconnect":"handshake"`, elsewhere)
+		mustHold(t, f.request("POST", "/cometd", stranger).body, toldReply, elsewhere) // so do balancers ask that have no gossip
+	})
 }
 
 // A client that holds no connect loses nothing: its next one brings what waits, and
 // the 402.
 func TestDrainWaitsForWhatIsQueued(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id := f.connected("/x")
-	publisher := f.connected()
-	f.post(publisher, `[{"channel":"/x","data":"one","clientId":"%"},{"channel":"/x","data":"two","clientId":"%"}]`)
-	left := drained(t.Context(), f.Server)
-	eventually(t, "the beginning of its drain", func() bool {
-		s := f.session(id)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.drain == drainDue
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected("/x")
+		publisher := f.connected()
+		f.post(publisher, `[{"channel":"/x","data":"one","clientId":"%"},{"channel":"/x","data":"two","clientId":"%"}]`)
+		left := drained(t.Context(), f.Server)
+		eventually(t, "the beginning of its drain", func() bool {
+			s := f.session(id)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.drain == drainDue
+		})
+		select {
+		case <-left:
+			t.Fatal("did not wait for the client with two messages")
+		default:
+		}
+		body := f.post(id, `[{"channel":"/meta/connect","clientId":"%","id":"3"}]`)
+		mustBe(t, body[:len(`[{"channel":"/x","data":"one"},{"channel":"/x","data":"two"},{"id":"3",`)],
+			`[{"channel":"/x","data":"one"},{"channel":"/x","data":"two"},{"id":"3",`)
+		mustHold(t, body, toldReply)
+		if n := receive(t, "the end of Drain", left); n != 0 {
+			t.Errorf("%d are left", n)
+		}
+		f.post(publisher, `[{"channel":"/x","data":"three","clientId":"%"}]`)
+		if n := f.session(id).mailbox.Len(); n != 0 {
+			t.Errorf("%d messages wait for a client that has been sent away", n)
+		}
 	})
-	select {
-	case <-left:
-		t.Fatal("did not wait for the client with two messages")
-	default:
-	}
-	body := f.post(id, `[{"channel":"/meta/connect","clientId":"%","id":"3"}]`)
-	mustBe(t, body[:len(`[{"channel":"/x","data":"one"},{"channel":"/x","data":"two"},{"id":"3",`)],
-		`[{"channel":"/x","data":"one"},{"channel":"/x","data":"two"},{"id":"3",`)
-	mustHold(t, body, toldReply)
-	if n := receive(t, "the end of Drain", left); n != 0 {
-		t.Errorf("%d are left", n)
-	}
-	f.post(publisher, `[{"channel":"/x","data":"three","clientId":"%"}]`)
-	if n := f.session(id).mailbox.Len(); n != 0 {
-		t.Errorf("%d messages wait for a client that has been sent away", n)
-	}
 }
 
 func TestDrainFlushesSocketsAndClosesThem(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	c := f.ws().shake("/x")
-	c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
-	f.waitHeld(c.id)
-	publisher := f.connected()
-	// More than a socket buffer in memory takes at once.
-	const n = 50
-	for range n {
-		f.post(publisher, `[{"channel":"/x","data":"`+strings.Repeat("x", 1024)+`","clientId":"%"}]`)
-	}
-	var out atomic.Int32
-	f.AddSubscriptionListener(SubscriptionListener{Unsubscribed: func(*Session, string, *Message) { out.Add(1) }})
-	left := drained(t.Context(), f.Server)
-	for range n {
-		mustHold(t, c.hear(), `"channel":"/x"`)
-	}
-	if code := c.closed(); code != 1012 {
-		t.Errorf("closed with %d, want 1012", code)
-	}
-	if n := receive(t, "the end of Drain", left); n != 0 {
-		t.Errorf("%d are left", n)
-	}
-	if n := out.Load(); n != 1 {
-		t.Errorf("%d ends of subscriptions were told, want 1", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		c := f.ws().shake("/x")
+		c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
+		f.waitHeld(c.id)
+		publisher := f.connected()
+		// More than a socket buffer in memory takes at once.
+		const n = 50
+		for range n {
+			f.post(publisher, `[{"channel":"/x","data":"`+strings.Repeat("x", 1024)+`","clientId":"%"}]`)
+		}
+		var out atomic.Int32
+		f.AddSubscriptionListener(SubscriptionListener{Unsubscribed: func(*Session, string, *Message) { out.Add(1) }})
+		left := drained(t.Context(), f.Server)
+		for range n {
+			mustHold(t, c.hear(), `"channel":"/x"`)
+		}
+		if code := c.closed(); code != 1012 {
+			t.Errorf("closed with %d, want 1012", code)
+		}
+		if n := receive(t, "the end of Drain", left); n != 0 {
+			t.Errorf("%d are left", n)
+		}
+		if n := out.Load(); n != 1 {
+			t.Errorf("%d ends of subscriptions were told, want 1", n)
+		}
+	})
 }
 
 // A drain lets a new WebSocket client subscribe first, because some clients never repeat a refused subscribe.
 func TestDrainLetsWhoHasJustComeSubscribe(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	c := f.ws().shake()
-	left := drained(t.Context(), f.Server)
-	eventually(t, "the beginning of its drain", func() bool {
-		s := f.session(c.id)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.drain == drainDue
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		c := f.ws().shake()
+		left := drained(t.Context(), f.Server)
+		eventually(t, "the beginning of its drain", func() bool {
+			s := f.session(c.id)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.drain == drainDue
+		})
+		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
+		mustHold(t, c.hear(), `"successful":true`)
+		c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
+		if code := c.closed(); code != 1012 {
+			t.Errorf("closed with %d, want 1012", code)
+		}
+		if n := receive(t, "the end of Drain", left); n != 0 {
+			t.Errorf("%d are left", n)
+		}
 	})
-	c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
-	mustHold(t, c.hear(), `"successful":true`)
-	c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
-	if code := c.closed(); code != 1012 {
-		t.Errorf("closed with %d, want 1012", code)
-	}
-	if n := receive(t, "the end of Drain", left); n != 0 {
-		t.Errorf("%d are left", n)
-	}
 }
 
 // Only a new WebSocket client with fewer than two connects gets time to subscribe. Others are moved at once.
@@ -152,7 +161,8 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 		"has just come, over long-polling": {false, 1, 0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *Server) {
+			testenv.Run(t, func(t *testing.T) {
+				s := startSweeper(t, nil)
 				session := shake(t, s)
 				time.Sleep(c.age)
 				if c.socket {
@@ -173,25 +183,28 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 
 func TestDrainEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id := f.connected("/x")
-	f.post(f.connected(), `[{"channel":"/x","data":1,"clientId":"%"}]`)
-	ctx, cancel := context.WithCancel(t.Context())
-	left := drained(ctx, f.Server)
-	eventually(t, "the beginning of its drain", func() bool {
-		s := f.session(id)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.drain == drainDue
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected("/x")
+		f.post(f.connected(), `[{"channel":"/x","data":1,"clientId":"%"}]`)
+		ctx, cancel := context.WithCancel(t.Context())
+		left := drained(ctx, f.Server)
+		eventually(t, "the beginning of its drain", func() bool {
+			s := f.session(id)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.drain == drainDue
+		})
+		cancel()
+		if n := receive(t, "the end of Drain", left); n == 0 {
+			t.Error("nobody is left, but a client has not been told")
+		}
 	})
-	cancel()
-	if n := receive(t, "the end of Drain", left); n == 0 {
-		t.Error("nobody is left, but a client has not been told")
-	}
 }
 
 func TestDrainKeepsItsRate(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		s.cfg.DrainRate = 10
 		var answers []<-chan outcome
 		for range 50 {
@@ -225,7 +238,8 @@ func TestDrainKeepsItsRate(t *testing.T) {
 
 // The deadline of the context counts more than the configured rate.
 func TestDrainIsInTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		s.cfg.DrainRate = 1
 		for range 100 {
 			h, _ := newPoll()
@@ -243,7 +257,8 @@ func TestDrainIsInTime(t *testing.T) {
 
 // A drain does not wait for a client that only publishes, and accepts its messages until the end.
 func TestDrainPassesOverWhoOnlyPublishes(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		left := drained(t.Context(), s)
 		began := time.Now()
@@ -266,7 +281,8 @@ func TestDrainPassesOverWhoOnlyPublishes(t *testing.T) {
 
 // A drain does not wait for an absent client whose queue is empty.
 func TestDrainPassesOverTheSilent(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		session.beginConnect(polled)
 		session.answerPoll(bayeux.Reply{}, outcomeMessages, 0)
@@ -284,46 +300,48 @@ func TestDrainPassesOverTheSilent(t *testing.T) {
 // either transport.
 func TestDrainWaitsForAcknowledgements(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	handshake := `[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`
-	poller := clientID(t, f.request("POST", "/cometd", handshake).body)
-	f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":0}}]`)
-	f.post(poller, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		handshake := `[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`
+		poller := clientID(t, f.request("POST", "/cometd", handshake).body)
+		f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":0}}]`)
+		f.post(poller, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
 
-	c := f.ws()
-	c.say(handshake)
-	c.id = clientID(t, c.hear())
-	c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":0}}]`)
-	mustHold(t, c.hear(), `"ack":1`)
-	c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
-	mustHold(t, c.hear(), `"successful":true`)
+		c := f.ws()
+		c.say(handshake)
+		c.id = clientID(t, c.hear())
+		c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":0}}]`)
+		mustHold(t, c.hear(), `"ack":1`)
+		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`)
+		mustHold(t, c.hear(), `"successful":true`)
 
-	f.post(f.connected(), `[{"channel":"/x","data":"m","clientId":"%"}]`)
-	left := drained(t.Context(), f.Server)
-	for _, id := range []string{poller, c.id} {
-		eventually(t, "the beginning of its drain", func() bool {
-			s := f.session(id)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return s.drain == drainDue
-		})
-	}
-	// The message, which is to be acknowledged; nobody is told yet.
-	body := f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":1}}]`)
-	mustHold(t, body, `"data":"m"`, `"ack":2`, `"successful":true`)
-	body = f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":2}}]`)
-	mustHold(t, body, toldReply)
+		f.post(f.connected(), `[{"channel":"/x","data":"m","clientId":"%"}]`)
+		left := drained(t.Context(), f.Server)
+		for _, id := range []string{poller, c.id} {
+			eventually(t, "the beginning of its drain", func() bool {
+				s := f.session(id)
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				return s.drain == drainDue
+			})
+		}
+		// The message, which is to be acknowledged; nobody is told yet.
+		body := f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":1}}]`)
+		mustHold(t, body, `"data":"m"`, `"ack":2`, `"successful":true`)
+		body = f.post(poller, `[{"channel":"/meta/connect","clientId":"%","ext":{"ack":2}}]`)
+		mustHold(t, body, toldReply)
 
-	c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":1}}]`)
-	mustHold(t, c.hear(), `"data":"m"`)
-	mustHold(t, c.hear(), `"ack":2`, `"successful":true`)
-	c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":2}}]`)
-	if code := c.closed(); code != 1012 {
-		t.Errorf("closed with %d, want 1012", code)
-	}
-	if n := receive(t, "the end of Drain", left); n != 0 {
-		t.Errorf("%d are left", n)
-	}
+		c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":1}}]`)
+		mustHold(t, c.hear(), `"data":"m"`)
+		mustHold(t, c.hear(), `"ack":2`, `"successful":true`)
+		c.say(`[{"channel":"/meta/connect","clientId":"%","ext":{"ack":2}}]`)
+		if code := c.closed(); code != 1012 {
+			t.Errorf("closed with %d, want 1012", code)
+		}
+		if n := receive(t, "the end of Drain", left); n != 0 {
+			t.Errorf("%d are left", n)
+		}
+	})
 }
 
 // Messages that wait for a connect, for more messages or for room in the socket all come before the close frame.
@@ -342,109 +360,115 @@ func TestMovedClientGetsItsQueue(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := start(t, c.change)
-			client := f.ws()
-			client.say(`[{"channel":"/meta/handshake","id":"1"` + c.ext + `}]`)
-			client.id = clientID(t, client.hear())
-			client.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a","id":"2"}]`)
-			client.hear()
-			session, publisher := f.session(client.id), f.connected()
-			const queued = 20
-			for i := range queued {
-				publish(f, publisher, "/a", strconv.Quote("m"+strconv.Itoa(i)+" "+strings.Repeat("x", c.size)))
-			}
-			client.NetConn().Write(wsframe.MaskedMoved())
-			client.SetReadDeadline(time.Now().Add(patience))
-			got := 0
-			for {
-				_, text, err := client.ReadMessage()
-				if err != nil {
-					if !websocket.IsCloseError(err, websocket.CloseGoingAway) || got != queued {
-						t.Fatalf("%d of %d messages, and then: %v", got, queued, err)
-					}
-					break
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, c.change)
+				client := f.ws()
+				client.say(`[{"channel":"/meta/handshake","id":"1"` + c.ext + `}]`)
+				client.id = clientID(t, client.hear())
+				client.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a","id":"2"}]`)
+				client.hear()
+				session, publisher := f.session(client.id), f.connected()
+				const queued = 20
+				for i := range queued {
+					publish(f, publisher, "/a", strconv.Quote("m"+strconv.Itoa(i)+" "+strings.Repeat("x", c.size)))
 				}
-				got += strings.Count(string(text), `"data":"m`)
-			}
+				client.NetConn().Write(wsframe.MaskedMoved())
+				client.SetReadDeadline(deadline(t))
+				got := 0
+				for {
+					_, text, err := client.ReadMessage()
+					if err != nil {
+						if !websocket.IsCloseError(err, websocket.CloseGoingAway) || got != queued {
+							t.Fatalf("%d of %d messages, and then: %v", got, queued, err)
+						}
+						break
+					}
+					got += strings.Count(string(text), `"data":"m`)
+				}
 
-			publish(f, publisher, "/a", `"too late"`)
-			eventually(t, "the end of the socket", func() bool {
+				publish(f, publisher, "/a", `"too late"`)
+				eventually(t, "the end of the socket", func() bool {
+					session.mu.Lock()
+					defer session.mu.Unlock()
+					return session.sock == nil
+				})
 				session.mu.Lock()
 				defer session.mu.Unlock()
-				return session.sock == nil
+				if left := time.Until(session.deadline); session.state.isLive() && (session.deadline.IsZero() || left > drainGrace) {
+					t.Errorf("the session lingers for %v", left)
+				}
+				if n := session.numUndeliveredLocked(); n > 0 {
+					t.Errorf("%d messages would count as dropped", n)
+				}
 			})
-			session.mu.Lock()
-			defer session.mu.Unlock()
-			if left := time.Until(session.deadline); session.state.isLive() && (session.deadline.IsZero() || left > drainGrace) {
-				t.Errorf("the session lingers for %v", left)
-			}
-			if n := session.numUndeliveredLocked(); n > 0 {
-				t.Errorf("%d messages would count as dropped", n)
-			}
 		})
 	}
 }
 
 func TestStepBack(t *testing.T) {
 	t.Parallel()
-	const handshake = `[{"channel":"/meta/handshake"}]`
-	checks := func(f *fixture) []response {
-		return []response{
-			f.request("POST", "/cometd", `[]`),
-			f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`),
-			f.request("POST", "/cometd", handshake, "User-Agent: halley-balancer check"),
+	testenv.Run(t, func(t *testing.T) {
+		const handshake = `[{"channel":"/meta/handshake"}]`
+		checks := func(f *fixture) []response {
+			return []response{
+				f.request("POST", "/cometd", `[]`),
+				f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`),
+				f.request("POST", "/cometd", handshake, "User-Agent: halley-balancer check"),
+			}
 		}
-	}
-	f := start(t, nil)
-	id := f.connected("/x")
-	f.post(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
-	publisher := f.connected()
-	f.post(publisher, `[{"channel":"/x","data":"queued","clientId":"%"},{"channel":"/meta/disconnect","clientId":"%"}]`)
+		f := start(t, nil)
+		id := f.connected("/x")
+		f.post(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
+		publisher := f.connected()
+		f.post(publisher, `[{"channel":"/x","data":"queued","clientId":"%"},{"channel":"/meta/disconnect","clientId":"%"}]`)
 
-	ctx, comeBack := context.WithCancel(t.Context())
-	defer comeBack()
-	back := make(chan struct{})
-	go func() {
-		defer close(back)
-		f.StepBack(ctx, func() string { return "cannot reach b" })
-	}()
-	eventually(t, "the beginning of the drain", func() bool {
-		s := f.session(id)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.drain != drainNone
+		ctx, comeBack := context.WithCancel(t.Context())
+		defer comeBack()
+		back := make(chan struct{})
+		go func() {
+			defer close(back)
+			f.StepBack(ctx, func() string { return "cannot reach b" })
+		}()
+		eventually(t, "the beginning of the drain", func() bool {
+			s := f.session(id)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.drain != drainNone
+		})
+		mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), `"queued"`, `"error":"402::session_unknown"`)
+		mustHold(t, f.request("POST", "/cometd", handshake).body, `"error":"403::handshake_denied"`, `"reconnect":"handshake"`, `"halley.elsewhere":"leaving"`)
+
+		eventually(t, "a failed check", func() bool { return f.request("POST", "/cometd", `[]`).status != 200 })
+		for i, r := range checks(f) {
+			if r.status != 503 || r.body != "cannot reach b\n" {
+				t.Errorf("check %d: %d %q", i, r.status, r.body)
+			}
+		}
+		for _, forwarded := range []string{"X-Forwarded-For: 192.0.2.1", "Forwarded: for=192.0.2.1"} {
+			mustBe(t, f.request("POST", "/cometd", `[]`, forwarded).body, `[]`)
+		}
+		if err := f.NewLocalSession().Handshake(""); err != nil {
+			t.Errorf("a local session: %v", err)
+		}
+
+		comeBack()
+		receive(t, "the end of StepBack", back)
+		for i, r := range checks(f) {
+			if r.status != 200 {
+				t.Errorf("check %d after the return: %d %q", i, r.status, r.body)
+			}
+		}
+		f.connected("/x")
 	})
-	mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), `"queued"`, `"error":"402::session_unknown"`)
-	mustHold(t, f.request("POST", "/cometd", handshake).body, `"error":"403::handshake_denied"`, `"reconnect":"handshake"`, `"halley.elsewhere":"leaving"`)
-
-	eventually(t, "a failed check", func() bool { return f.request("POST", "/cometd", `[]`).status != 200 })
-	for i, r := range checks(f) {
-		if r.status != 503 || r.body != "cannot reach b\n" {
-			t.Errorf("check %d: %d %q", i, r.status, r.body)
-		}
-	}
-	for _, forwarded := range []string{"X-Forwarded-For: 192.0.2.1", "Forwarded: for=192.0.2.1"} {
-		mustBe(t, f.request("POST", "/cometd", `[]`, forwarded).body, `[]`)
-	}
-	if err := f.NewLocalSession().Handshake(""); err != nil {
-		t.Errorf("a local session: %v", err)
-	}
-
-	comeBack()
-	receive(t, "the end of StepBack", back)
-	for i, r := range checks(f) {
-		if r.status != 200 {
-			t.Errorf("check %d after the return: %d %q", i, r.status, r.body)
-		}
-	}
-	f.connected("/x")
 }
 
 // A balancer takes the clients off a failed comet without their queued messages.
 func TestChecksPassWhileClientsAreMoved(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	f.steppedBack.Store(&stepBackState{why: func() string { return "cannot reach b" }})
-	mustBe(t, f.request("POST", "/cometd", `[]`).body, `[]`)
-	mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`).body, `"halley.elsewhere":"leaving"`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.steppedBack.Store(&stepBackState{why: func() string { return "cannot reach b" }})
+		mustBe(t, f.request("POST", "/cometd", `[]`).body, `[]`)
+		mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`).body, `"halley.elsewhere":"leaving"`)
+	})
 }

@@ -27,7 +27,7 @@ type counted struct {
 }
 
 func newCounted(b *testing.B, clients int) *counted {
-	c := &counted{f: startTCP(b, func(c *Config) { c.DurableChannels, c.Store = []string{"/d/*"}, memstore.New().Conn() })}
+	c := &counted{f: start(b, func(c *Config) { c.DurableChannels, c.Store = []string{"/d/*"}, memstore.New().Conn() })}
 	eventually(b, "the store", func() bool { return c.f.durable.journal.Delivered() > 0 })
 	for range clients {
 		k := c.f.ws().shake()

@@ -18,6 +18,7 @@ import (
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // gatedPast holds back each page until open is closed, and has a token in begun for each that was asked for.
@@ -36,7 +37,9 @@ func (g gatedPast) Read(ctx context.Context, q store.Query) (store.Page, error) 
 }
 
 func TestDurableFewClientsReadTheStoreAtATime(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		want := w.comet().publish("/d/x", 3)
 		gated := gatedPast{w.log.Conn(), make(chan struct{}, 100), make(chan struct{})}
 		b := w.comet(func(c *comet.Config) { c.Store = gated })
@@ -57,7 +60,9 @@ func TestDurableFewClientsReadTheStoreAtATime(t *testing.T) {
 
 // The queue has room for the whole backlog, but memory must not grow with it.
 func TestDurableBacklogIsQueuedAsItIsRead(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		want := a.publish("/d/x", 2000)
 		u := w.user()
@@ -77,7 +82,9 @@ func TestDurableMessagesLeaveRoomForPlainOnes(t *testing.T) {
 		"bytes":    func(c *comet.Config) { c.MaxQueueBytes, c.MaxMessageSize = 1024, 1024 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				a := w.comet(limit)
 				u := w.user().join(a, false, "/d/x", "/plain")
 				w.settle()
@@ -92,7 +99,9 @@ func TestDurableMessagesLeaveRoomForPlainOnes(t *testing.T) {
 }
 
 func TestDurableAppendsThatWaitAreBoundedInBytes(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user().join(w.comet(func(c *comet.Config) { c.MaxQueueBytes, c.MaxMessageSize = 8000, 8000 }), true)
 		w.log.SetDown(true)
 		for range 3 {
@@ -108,7 +117,9 @@ func TestDurableAppendsThatWaitAreBoundedInBytes(t *testing.T) {
 
 // A client with the ack extension that has refused a message gets its connect replies after only a part of its queue.
 func TestDurableConnectReplyPassesNoWaitingMessage(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a, u := w.comet(), w.user()
 		u.ack = "0"
 		u.join(a, true, "/d/x", "/plain")
@@ -163,7 +174,9 @@ func TestDurableLeavingABlockedSocketLosesNothing(t *testing.T) {
 
 // Other comets forward nothing to one that reads the store, however long its first question takes.
 func TestDurableSubscriberBeforeTheStoresFirstAnswer(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a, slow := w.comet(), w.log.Conn()
 		slow.SetCut(true)
 		u := w.plainUser().join(w.comet(func(c *comet.Config) { c.Store = slow }), true, "/d/x")
@@ -194,7 +207,9 @@ func TestDurableRulesGuardTheStore(t *testing.T) {
 }
 
 func TestDurableGapIsLogged(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		core, logs := observer.New(zap.WarnLevel)
 		u := w.user()
 		u.tracker.SetPosition("/d/x", 1<<52)
@@ -205,7 +220,9 @@ func TestDurableGapIsLogged(t *testing.T) {
 }
 
 func TestDurableChannelsAreOffByDefault(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user().join(w.comet(func(c *comet.Config) { c.DurableChannels, c.Store = nil, nil }), true, "/d/x")
 		u.at.publish("/d/x", 1)
 		w.settle()
@@ -254,7 +271,9 @@ func TestDurableClientGetsBothSidesOfAHole(t *testing.T) {
 }
 
 func TestHistoryTellsOfAHole(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		w.comet().publish("/d/x", 3)
 		b, _ := w.cometWithout(0)
 		var after uint64
@@ -269,7 +288,9 @@ func TestHistoryTellsOfAHole(t *testing.T) {
 
 // The hole ends the first session. The next one must not run into it again.
 func TestReplayIsRefusedBeforeAHole(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		w.comet().publish("/d/x", 3)
 		b, lost := w.cometWithout(1)
 		subscribe := func(id any) *user {

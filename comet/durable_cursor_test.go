@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A pattern's subscription misses nothing while overlapping ones come and go.
@@ -23,7 +24,9 @@ func FuzzDurableOverlap(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			coin := func() bool { return rnd.IntN(2) == 0 }
 			a := w.comet(func(c *comet.Config) { c.MaxQueue = 4 + rnd.IntN(20) })
@@ -67,7 +70,9 @@ func FuzzDurableOverlap(f *testing.F) {
 }
 
 func TestDurableNewSubscriptionDoesNotOvertake(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, true, "/d/*")
 		w.settle()
@@ -93,7 +98,9 @@ func (s slowPast) Read(ctx context.Context, q store.Query) (store.Page, error) {
 }
 
 func TestDurableEndedSessionGetsNoFurtherPosition(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		var want []int
 		ending := false
@@ -118,7 +125,9 @@ func TestDurableEndedSessionGetsNoFurtherPosition(t *testing.T) {
 }
 
 func TestDurableLastReplyPassesNoMessage(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, false, "/d/x")
 		w.pass(6 * time.Second) // the next reply may have positions
@@ -154,7 +163,9 @@ func (c cutting) Seek(ctx context.Context, since time.Time) (uint64, error) {
 }
 
 func TestDurableReadingBackFromAStoreThatIsBeingCut(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		a.publish("/d/load", 100)
 		want := a.publish("/d/x", 2)
@@ -230,7 +241,9 @@ func FuzzDurableExt(f *testing.F) {
 		if m, err := bayeux.Parse([]byte(publish)); bad != nil || err != nil || len(m) != 1 || strings.Contains(ext, "%") {
 			t.Skip("the comet would not look at the ext")
 		}
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			a := w.comet()
 			other := w.user().join(a, true, "/d/x")
 			w.settle()
@@ -250,7 +263,9 @@ func FuzzDurableExt(f *testing.F) {
 }
 
 func TestDurableRepeatedNameIsLookedAtOnce(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		w.user().join(a, true).send(`{"channel":"/meta/subscribe","clientId":"%","subscription":["/d/x","/d/x","/d/x/"],` +
 			`"ext":{"halley.resume":{"/d/x":{"position":9007199254740991}}}}`)
@@ -259,7 +274,9 @@ func TestDurableRepeatedNameIsLookedAtOnce(t *testing.T) {
 }
 
 func TestDurablePollerThatNamesNoPositionComesToRest(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, false, "/d/x", "/d/busy")
 		w.settle()
@@ -275,7 +292,9 @@ func TestDurablePollerThatNamesNoPositionComesToRest(t *testing.T) {
 }
 
 func TestDurablePollerWithManyLongNames(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, false)
 		var names []string
@@ -296,7 +315,9 @@ func TestDurablePollerWithManyLongNames(t *testing.T) {
 
 // CometD's Java client refuses an answer above 1 MiB, and would be sent the same one again.
 func TestDurableCatchingUpInSmallAnswers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, false, "/d/x")
 		w.settle()
@@ -339,7 +360,9 @@ func (u *user) broughtBy(name string, serial uint64) (data []bayeux.RawJSON, pos
 }
 
 func TestSerials(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r, u := w.comet(), w.user()
 		u.tracker = nil
 		check := func(what, name string, serial uint64, want ...int) {
@@ -375,7 +398,9 @@ func TestSerials(t *testing.T) {
 
 // What the first cursor has queued behind a lost answer must not pass for the beginning of the second.
 func TestResubscribeAfterALostAnswerLeavesNoHole(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r, u := w.comet(), w.plainUser()
 		u.join(r, true).subscribeSerial("/d/a", 1, 0)
 		r.publish("/d/a", 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func (u *user) subscribeLast(name string, last any) {
@@ -135,7 +136,9 @@ func TestScrollingBack(t *testing.T) {
 }
 
 func TestHistoryHasTheSender(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		position, err := a.store.Append(w.Context(), "", store.Record{Channel: "/d/x", Message: []byte(`{"data":1,"user":"bob"}`), User: `"ann"`})
 		w.must(err)
@@ -148,7 +151,9 @@ func TestHistoryHasTheSender(t *testing.T) {
 }
 
 func TestHistoryAcrossMessagesThatWereNotKept(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		a.publish("/d/x", 2)
 		w.comet(func(c *comet.Config) { c.DurableChannels = []string{"/other"} }).publish("/d/x", 1)

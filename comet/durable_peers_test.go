@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func keeping(channels ...string) func(*comet.Config) {
@@ -42,7 +43,9 @@ func TestOnlyAMessageThatWasNotKeptMakesAGap(t *testing.T) {
 		}, gap},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				old := w.comet()
 				users := []*user{w.user().join(old, true, "/d/x"), w.user().join(old, true, "/d/x")}
 				w.settle()
@@ -65,7 +68,9 @@ func TestOnlyAMessageThatWasNotKeptMakesAGap(t *testing.T) {
 }
 
 func TestWhatIsKeptStaysReadableAfterAMessageWasNot(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		want := a.publish("/d/x", 300)
 		w.comet(keeping("/e")).publish("/d/x", 1)
@@ -93,7 +98,9 @@ func TestWhatIsKeptStaysReadableAfterAMessageWasNot(t *testing.T) {
 }
 
 func TestPositionTakenOnTrustMeetsTheCoverage(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user().join(w.comet(), true, "/d/x")
 		w.settle()
 		u.leave()

@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // slowDeclare takes a second to note the durable channels.
@@ -24,7 +25,9 @@ func (s slowDeclare) Declare(ctx context.Context, patterns []string) (store.Cove
 }
 
 func TestDurableFirstPublishCanBeReadBack(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet(func(c *comet.Config) { c.Store = slowDeclare{w.log.Conn()} })
 		want := a.publish("/d/x", 2)
 		u := w.user()
@@ -36,7 +39,9 @@ func TestDurableFirstPublishCanBeReadBack(t *testing.T) {
 }
 
 func TestDurablePublishBeforeTheStoreWasEverReached(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		w.log.SetDown(true)
 		channel, _ := w.comet().Channel("/d/x")
 		w.equal("it is certainly not kept", errors.Is(channel.Publish(nil, 1), bayeux.ErrorNotKept), true)
@@ -45,7 +50,9 @@ func TestDurablePublishBeforeTheStoreWasEverReached(t *testing.T) {
 
 // A comet that reaches its store late begins to read in the past, before its channels became durable.
 func TestDurableLateStartIsNoGap(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		old := w.comet(func(c *comet.Config) { c.DurableChannels = []string{"/e"} })
 		conn := w.log.Conn()
 		conn.SetCut(true)
@@ -65,7 +72,9 @@ func TestDurableLateStartIsNoGap(t *testing.T) {
 }
 
 func TestDurableZeroSecondsIsNow(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		a.publish("/d/x", 1)
 		u := w.plainUser().join(a, true)
@@ -90,7 +99,9 @@ func (s slowAppend) Append(ctx context.Context, key string, r store.Record) (uin
 }
 
 func TestDurablePublisherFasterThanTheStoreKnowsWhatWasKept(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user().join(w.comet(func(c *comet.Config) { c.Store = slowAppend{w.log.Conn()} }), true)
 		for range 200 {
 			u.send(`{"channel":"/d/x","clientId":"%","data":1}`)
@@ -150,6 +161,9 @@ func TestDurableQueueIsWrittenTogether(t *testing.T) {
 				w.equal("a record", string(bayeux.RawJSON(r.Message).Field("data")), strconv.Itoa(i))
 			}
 		}
-		t.Run(fmt.Sprint("mute=", mute), func(t *testing.T) { inWorld(t, check) })
+		t.Run(fmt.Sprint("mute=", mute), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) { check(newWorld(t)) })
+		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestReplayIDs(t *testing.T) {
@@ -46,7 +47,9 @@ func TestReplayIDs(t *testing.T) {
 }
 
 func TestReplayEvent(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.plainUser().join(w.comet(), true)
 		u.subscribeWith("/d/x", `{"replay":{}}`)
 		channel, _ := u.at.Channel("/d/x")
@@ -79,7 +82,9 @@ func TestReplaySessionEndsIfSomethingMayBeLost(t *testing.T) {
 		"Faye's lost, empty answer": {false, false, again},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				a := w.comet()
 				u := w.plainUser().join(a, c.socket)
 				connect := func(with string) { u.send(`{"channel":"/meta/connect","clientId":"%",` + with + `}`) }

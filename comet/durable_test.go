@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestDurableFailoverMissesNothing(t *testing.T) {
@@ -241,7 +242,9 @@ func TestDurablePublishWaitsForTheStoreAlone(t *testing.T) {
 }
 
 func TestDurableAppendsThatWaitAreBounded(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user().join(w.comet(func(c *comet.Config) { c.MaxQueue = 2 }), true)
 		w.log.SetDown(true)
 		for i := range 3 {
@@ -256,7 +259,9 @@ func TestDurableAppendsThatWaitAreBounded(t *testing.T) {
 }
 
 func TestDurableCallbacks(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a, b := w.comet(), w.comet()
 		var seen []string
 		for _, r := range []*reader{a, b} {
@@ -295,7 +300,9 @@ func TestDurableCallbacks(t *testing.T) {
 }
 
 func TestDurablePublisherCanBeLeftOut(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet(func(c *comet.Config) { c.BroadcastToPublisher = false })
 		u, plain := w.user().join(a, true, "/d/x"), w.plainUser().join(a, true, "/d/x")
 		u.send(`{"channel":"/d/x","clientId":"%","data":1}`)
@@ -309,7 +316,9 @@ func TestDurablePublisherCanBeLeftOut(t *testing.T) {
 }
 
 func TestDurablePublisherCannotForgePositions(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		a := w.comet()
 		u := w.user().join(a, true, "/**")
 		for _, channel := range []string{"/plain", "/d/x"} {
@@ -322,7 +331,9 @@ func TestDurablePublisherCannotForgePositions(t *testing.T) {
 }
 
 func TestDurableMessageTooLargeIsAGap(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		u := w.user()
 		u.at = w.comet()
 		u.dial(true)
@@ -354,7 +365,8 @@ func FuzzDurablePromise(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
-		inWorld(t, func(w *world) { playSchedule(w, rand.New(rand.NewPCG(seed, 0))) })
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) { playSchedule(newWorld(t), rand.New(rand.NewPCG(seed, 0))) })
 	})
 }
 

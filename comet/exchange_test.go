@@ -3,6 +3,8 @@ package comet
 import (
 	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const advised = `"advice":{"reconnect":"retry","interval":0,"timeout":20000}`
@@ -148,12 +150,14 @@ func TestWire(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := start(t, nil)
-			id := f.handshake()
-			if c.before != "" {
-				f.post(id, c.before)
-			}
-			mustBe(t, f.post(id, c.request), c.answer)
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				id := f.handshake()
+				if c.before != "" {
+					f.post(id, c.before)
+				}
+				mustBe(t, f.post(id, c.request), c.answer)
+			})
 		})
 	}
 }
@@ -171,21 +175,25 @@ func TestHandshake(t *testing.T) {
 		{"invalid id", `[{"channel":"/meta/handshake","id":"a b"}]`, `[{"id":"a b","channel":"/meta/handshake","successful":false,"error":"405::message_id_invalid"}]`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := start(t, nil)
-			r := f.request("POST", "/cometd/handshake", c.request)
-			body := r.body
-			if strings.Contains(c.answer, "%") {
-				id := clientID(t, body)
-				if !strings.HasPrefix(id, "TAGtag00") || len(id) != 30 {
-					t.Errorf("clientId %q", id)
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				r := f.request("POST", "/cometd/handshake", c.request)
+				body := r.body
+				if strings.Contains(c.answer, "%") {
+					id := clientID(t, body)
+					if !strings.HasPrefix(id, "TAGtag00") || len(id) != 30 {
+						t.Errorf("clientId %q", id)
+					}
+					body = strings.ReplaceAll(body, id, "%")
 				}
-				body = strings.ReplaceAll(body, id, "%")
-			}
-			mustBe(t, body, c.answer)
+				mustBe(t, body, c.answer)
+			})
 		})
 	}
 	t.Run("maxInterval", func(t *testing.T) {
-		f := start(t, func(c *Config) { c.HandshakeReconnect = true })
-		mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake"}]`).body, `"timeout":20000,"maxInterval":10000}`)
+		testenv.Run(t, func(t *testing.T) {
+			f := start(t, func(c *Config) { c.HandshakeReconnect = true })
+			mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake"}]`).body, `"timeout":20000,"maxInterval":10000}`)
+		})
 	})
 }

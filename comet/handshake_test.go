@@ -3,6 +3,8 @@ package comet
 import (
 	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // welcoming makes every new session get two messages on /hello while it is made.
@@ -23,85 +25,95 @@ func greet(c *Config) { c.AllowMessageDeliveryDuringHandshake = true }
 // What is queued while a session is made follows the reply to the handshake.
 func TestDeliveryDuringHandshake(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, greet)
-	f.welcoming()
-	body := f.request("POST", "/cometd", handshakeBody).body
-	mustHold(t, body, `"x-messages":2`, `},`+hello1+`,`+hello2+`]`)
-	if strings.Index(body, "/meta/handshake") > strings.Index(body, "/hello") {
-		t.Errorf("the reply is not first: %s", body)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, greet)
+		f.welcoming()
+		body := f.request("POST", "/cometd", handshakeBody).body
+		mustHold(t, body, `"x-messages":2`, `},`+hello1+`,`+hello2+`]`)
+		if strings.Index(body, "/meta/handshake") > strings.Index(body, "/hello") {
+			t.Errorf("the reply is not first: %s", body)
+		}
 
-	c := f.ws()
-	c.say(handshakeBody)
-	reply := c.hear()
-	mustHold(t, reply, `"x-messages":2`)
-	c.id = clientID(t, reply)
-	mustBe(t, c.hear(), `[`+hello1+`]`)
-	mustBe(t, c.hear(), `[`+hello2+`]`)
-	f.Session(c.id).Deliver("/hello", 3) // and from now on all is pushed
-	mustBe(t, c.hear(), `[{"channel":"/hello","data":3}]`)
+		c := f.ws()
+		c.say(handshakeBody)
+		reply := c.hear()
+		mustHold(t, reply, `"x-messages":2`)
+		c.id = clientID(t, reply)
+		mustBe(t, c.hear(), `[`+hello1+`]`)
+		mustBe(t, c.hear(), `[`+hello2+`]`)
+		f.Session(c.id).Deliver("/hello", 3) // and from now on all is pushed
+		mustBe(t, c.hear(), `[{"channel":"/hello","data":3}]`)
+	})
 }
 
 // A WebSocket stays usable if an extension suppresses the reply that those messages would follow.
 func TestDeliveryDuringSuppressedHandshake(t *testing.T) {
-	f := startTCP(t, greet)
-	f.welcoming()
-	f.AddExtension(Extension{Reply: func(m *Message) bool { return m.Channel != "/meta/handshake" }})
-	c := f.ws()
-	c.say(handshakeBody)
-	c.say(`[{"channel":"/meta/connect","clientId":"nobody"}]`)
-	mustHold(t, c.hear(), `"/meta/connect"`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, greet)
+		f.welcoming()
+		f.AddExtension(Extension{Reply: func(m *Message) bool { return m.Channel != "/meta/handshake" }})
+		c := f.ws()
+		c.say(handshakeBody)
+		c.say(`[{"channel":"/meta/connect","clientId":"nobody"}]`)
+		mustHold(t, c.hear(), `"/meta/connect"`)
+	})
 }
 
 // By default, messages queued during a handshake wait for the client's next message, also on a socket.
 func TestNoDeliveryDuringHandshake(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	f.welcoming()
-	r := f.request("POST", "/cometd", handshakeBody)
-	id := clientID(t, r.body) // fails when the reply is not alone
-	mustBe(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), `[`+hello1+`,`+hello2+`,{"channel":"/meta/connect","successful":true,`+advised+`}]`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.welcoming()
+		r := f.request("POST", "/cometd", handshakeBody)
+		id := clientID(t, r.body) // fails when the reply is not alone
+		mustBe(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), `[`+hello1+`,`+hello2+`,{"channel":"/meta/connect","successful":true,`+advised+`}]`)
 
-	c := f.ws()
-	c.say(handshakeBody)
-	c.id = clientID(t, c.hear())
-	c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
-	mustBe(t, c.hear(), `[`+hello1+`]`)
-	mustBe(t, c.hear(), `[`+hello2+`]`)
-	mustHold(t, c.hear(), `"/meta/connect"`)
+		c := f.ws()
+		c.say(handshakeBody)
+		c.id = clientID(t, c.hear())
+		c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
+		mustBe(t, c.hear(), `[`+hello1+`]`)
+		mustBe(t, c.hear(), `[`+hello2+`]`)
+		mustHold(t, c.hear(), `"/meta/connect"`)
+	})
 }
 
 // No messages, no x-messages.
 func TestNothingToGreetWith(t *testing.T) {
 	t.Parallel()
-	f := start(t, greet)
-	r := f.request("POST", "/cometd", handshakeBody)
-	clientID(t, r.body)
-	mustBe(t, r.body[len(r.body)-len(advised)-2:], advised+`}]`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, greet)
+		r := f.request("POST", "/cometd", handshakeBody)
+		clientID(t, r.body)
+		mustBe(t, r.body[len(r.body)-len(advised)-2:], advised+`}]`)
+	})
 }
 
 // With the ack extension, the handshake's messages are batch 1, and are resent unless the first connect acknowledges it.
 func TestGreetingIsTheFirstBatch(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, greet)
-	f.welcoming()
-	const shake = `[{"channel":"/meta/handshake","ext":{"ack":true}}]`
-	const ext = `"x-messages":2,"ext":{"ack":{"enabled":true,"batch":1}}`
-	body := f.request("POST", "/cometd", shake).body
-	mustHold(t, body, ext, hello1+`,`+hello2)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, greet)
+		f.welcoming()
+		const shake = `[{"channel":"/meta/handshake","ext":{"ack":true}}]`
+		const ext = `"x-messages":2,"ext":{"ack":{"enabled":true,"batch":1}}`
+		body := f.request("POST", "/cometd", shake).body
+		mustHold(t, body, ext, hello1+`,`+hello2)
 
-	c := f.ws()
-	c.say(shake)
-	body = c.hear()
-	mustHold(t, body, ext)
-	id := clientID(t, body)
-	mustBe(t, c.hear(), `[`+hello1+`]`)
-	mustBe(t, c.hear(), `[`+hello2+`]`)
-	c.Close()
-	mustBe(t, f.post(id, acked(0, `"timeout":0`)), `[`+hello1+`,`+hello2+`,`+ackReply(2)+`]`)
-	mustBe(t, f.post(id, acked(2, `"timeout":0`)), `[`+ackReply(3)+`]`)
+		c := f.ws()
+		c.say(shake)
+		body = c.hear()
+		mustHold(t, body, ext)
+		id := clientID(t, body)
+		mustBe(t, c.hear(), `[`+hello1+`]`)
+		mustBe(t, c.hear(), `[`+hello2+`]`)
+		c.Close()
+		mustBe(t, f.post(id, acked(0, `"timeout":0`)), `[`+hello1+`,`+hello2+`,`+ackReply(2)+`]`)
+		mustBe(t, f.post(id, acked(2, `"timeout":0`)), `[`+ackReply(3)+`]`)
 
-	g := start(t, greet)
-	id = clientID(t, g.request("POST", "/cometd", shake).body)
-	mustBe(t, g.post(id, acked(1, `"timeout":0`)), `[`+ackReply(2)+`]`)
+		g := start(t, greet)
+		id = clientID(t, g.request("POST", "/cometd", shake).body)
+		mustBe(t, g.post(id, acked(1, `"timeout":0`)), `[`+ackReply(2)+`]`)
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -36,13 +37,31 @@ func (f *fixture) poll(id, cookie string) <-chan response {
 // overNetHTTP tells whether the comets of a test are to be served by net/http.
 func overNetHTTP(tb testing.TB) bool { return strings.HasPrefix(tb.Name(), "TestOverNetHTTP") }
 
-func loopback(tb testing.TB) (ln net.Listener, dial func() (net.Conn, error)) {
+// listen returns a listener on the test's network, and the function that connects to it.
+func listen(tb testing.TB) (ln net.Listener, dial func() (net.Conn, error)) {
 	tb.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
+	ln = testenv.Listen(tb)
+	if _, isTest := tb.(*testing.T); isTest {
+		ln = smallBuffers{ln}
 	}
-	return ln, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
+	return ln, dialerTo(tb, ln.Addr().String())
+}
+
+func dialerTo(tb testing.TB, addr string) func() (net.Conn, error) {
+	dial := testenv.Dialer(tb)
+	return func() (net.Conn, error) { return dial(context.Background(), "tcp", addr) }
+}
+
+// smallBuffers gives real connections about as much room as those in memory have. The kernel would take megabytes
+// before a client that does not read stalls the comet.
+type smallBuffers struct{ net.Listener }
+
+func (l smallBuffers) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		tcp.SetWriteBuffer(memnet.BufferSize / 2) // Linux doubles it.
+	}
+	return conn, err
 }
 
 // mounted is like Server.Serve, with web as the HTTP server.
@@ -56,10 +75,13 @@ func mounted(s *Server, web *http.Server) func(context.Context, net.Listener) er
 	}
 }
 
-// waitParked waits until n held connects are parked. Off Linux, they stay in their goroutines, and it returns at once.
+// parks tells whether the comet parks connections. In virtual time and off Linux, they stay in their goroutines.
+func (f *fixture) parks() bool { return testenv.Linux && !testenv.Virtual(f.tb) }
+
+// waitParked waits until n held connects are parked, if the comet parks.
 func (f *fixture) waitParked(n int) {
 	f.tb.Helper()
-	if !testenv.Linux {
+	if !f.parks() {
 		return
 	}
 	eventually(f.tb, "parked polls", func() bool { polls, _ := f.parked(); return polls == n })
@@ -68,42 +90,31 @@ func (f *fixture) waitParked(n int) {
 // waitResting is waitParked for idle connections.
 func (f *fixture) waitResting(n int) {
 	f.tb.Helper()
-	if !testenv.Linux {
+	if !f.parks() {
 		return
 	}
 	eventually(f.tb, "resting connections", func() bool { _, resting := f.parked(); return resting == n })
 }
 
 // waitRunning waits until connections can be parked: those that come before stay in
-// their goroutines for their first request. Off Linux, there is no poller to wait for.
+// their goroutines for their first request.
 func (f *fixture) waitRunning() {
 	f.tb.Helper()
-	if !testenv.Linux || f.running.Load() {
+	if !f.parks() {
 		return
 	}
-	ln, err := net.Listen("tcp4", "127.0.0.1:0") // any socket will do, and the comet should not see it
-	if err != nil {
-		f.tb.Fatal(err)
-	}
-	defer ln.Close()
-	probe, err := net.Dial("tcp4", ln.Addr().String())
-	if err != nil {
-		f.tb.Fatal(err)
-	}
-	defer probe.Close()
+	probe, _ := testenv.TCPPair(f.tb) // Any socket will do, and the comet should not see it.
 	eventually(f.tb, "the poller to run", func() bool { _, ok := f.poller.Conn(probe); return ok })
-	f.running.Store(true)
 }
 
 // raw opens a connection with a time limit.
 func (f *fixture) raw() (net.Conn, *bufio.Reader) {
 	f.tb.Helper()
-	f.waitRunning()
 	conn, err := f.dial()
 	if err != nil {
 		f.tb.Fatal(err)
 	}
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(deadline(f.tb))
 	f.tb.Cleanup(func() { conn.Close() })
 	return conn, bufio.NewReader(conn)
 }
@@ -139,20 +150,16 @@ func rawConnect(t *testing.T, conn net.Conn, id string) {
 }
 
 // narrow opens a connection that takes little before its client reads.
-func (f *fixture) narrow() *net.TCPConn {
+func (f *fixture) narrow() net.Conn {
 	f.tb.Helper()
-	conn, err := f.dial()
-	if err != nil {
-		f.tb.Fatal(err)
+	conn, _ := f.raw()
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		tcp.SetReadBuffer(4096)
 	}
-	f.tb.Cleanup(func() { conn.Close() })
-	tcp := conn.(*net.TCPConn)
-	tcp.SetReadBuffer(4096)
-	tcp.SetDeadline(time.Now().Add(patience))
-	return tcp
+	return conn
 }
 
-// startTLS serves TLS on loopback, to clients that speak it themselves.
+// startTLS serves TLS to clients that speak it themselves.
 func startTLS(t *testing.T, change func(*Config)) secured {
 	return startSecured(t, TLSListener, change)
 }
@@ -171,12 +178,20 @@ func certificate(tb testing.TB) *tls.Config {
 
 // overTLS tells whether the clients of a test are to come over TLS: what holds for plain
 // connections must hold there, too.
-func overTLS(tb testing.TB) bool { return strings.HasPrefix(tb.Name(), "TestOverTLS/") }
+func overTLS(tb testing.TB) bool {
+	return strings.HasPrefix(tb.Name(), "TestOverTLS/") && !testenv.Virtual(tb)
+}
 
-// bothWays runs a test with sockets that are parked and with such that are not.
-func bothWays(t *testing.T, test func(t *testing.T, start func(*testing.T, func(*Config)) *fixture)) {
-	t.Run("parked", func(t *testing.T) {
-		test(t, func(t *testing.T, change func(*Config)) *fixture { return startTCP(t, change) })
+// bothWays runs a test in virtual time, and again on real sockets, for which a comet has other readers and writers.
+func bothWays(t *testing.T, test func(*testing.T)) {
+	if !overTLS(t) { // whose proxy has real sockets
+		t.Run("virtual", func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, test)
+		})
+	}
+	t.Run("real sockets", func(t *testing.T) {
+		t.Parallel()
+		test(t)
 	})
-	t.Run("not parked", func(t *testing.T) { test(t, startUnparked) })
 }

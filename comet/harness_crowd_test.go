@@ -195,7 +195,7 @@ func (k *crowdClient) askFor(text string) ([]byte, error) {
 	if err := k.say([]byte(text)); err != nil {
 		return nil, err
 	}
-	k.conn.SetReadDeadline(time.Now().Add(patience))
+	k.conn.SetReadDeadline(time.Now().Add(realPatience))
 	defer k.conn.SetReadDeadline(time.Time{})
 	_, payload, err := wsframetest.Read(k.r)
 	return payload, err

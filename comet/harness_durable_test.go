@@ -15,7 +15,6 @@ import (
 
 	"github.com/fasthttp/websocket"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
@@ -36,13 +35,9 @@ type world struct {
 	sent    int // numbers the messages
 }
 
-func inWorld(t *testing.T, test func(*world)) {
-	testenv.Heavy(t)                          // a bubble would take a processor from the tests in real time
-	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
-	testenv.Run(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
-		test(&world{T: t, network: memnet.New(0), log: memstore.New()})
-	})
+// newWorld must be called in testenv.Run.
+func newWorld(t *testing.T) *world {
+	return &world{T: t, network: testenv.Network(t), log: memstore.New()}
 }
 
 // reader is a comet with its way to the store.
@@ -179,7 +174,10 @@ func (w *world) user() *user {
 func overBoth(t *testing.T, test func(w *world, socket bool)) {
 	t.Parallel()
 	for name, socket := range map[string]bool{"long-polling": false, "websocket": true} {
-		t.Run(name, func(t *testing.T) { inWorld(t, func(w *world) { test(w, socket) }) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) { test(newWorld(t), socket) })
+		})
 	}
 }
 

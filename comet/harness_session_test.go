@@ -3,16 +3,12 @@ package comet
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/valyala/fasthttp/fasthttputil"
-
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // channel returns the channel with this name, or fails the test.
@@ -63,26 +59,13 @@ func (c *fakeCloud) Confirmed(_ context.Context, channel string) {
 	c.note("confirmed %s", channel)
 }
 
-func startCloud(t *testing.T, tcp bool) (*fixture, *fakeCloud) {
-	t.Helper()
-	return startCloudWith(t, tcp, nil)
-}
-
-func startCloudWith(t *testing.T, tcp bool, change func(*Config)) (*fixture, *fakeCloud) {
+func startCloud(t *testing.T, change func(*Config)) (*fixture, *fakeCloud) {
 	t.Helper()
 	cloud := &fakeCloud{}
-	var f *fixture
-	if tcp {
-		ln, err := net.Listen("tcp4", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		f = startOn(t, ln, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }, change, cloud)
-	} else {
-		ln := fasthttputil.NewInmemoryListener()
-		f = startOn(t, ln, ln.Dial, change, cloud)
-	}
-	cloud.comet = f.Server
+	f := startPrepared(t, change, func(s *Server) {
+		cloud.comet = s
+		s.SetCloud(cloud)
+	})
 	return f, cloud
 }
 
@@ -146,34 +129,20 @@ func ackReply(n int) string {
 
 func (f *fixture) cutsBy(why Drop) float64 { return counter(f.stats.cuts, string(why)) }
 
-// pass lets time go by in a bubble.
+// pass lets virtual time go by.
 func pass(d time.Duration) { time.Sleep(d) }
 
-// inBubble runs a comet, without any network, under fake time.
-func inBubble(t *testing.T, body func(t *testing.T, s *Server)) {
+// startSweeper returns a comet that has no connections, and only ends the sessions that expire.
+func startSweeper(t *testing.T, change func(*Config)) *Server {
 	t.Helper()
-	inBubbleOf(t, func(*Config) {}, body)
-}
-
-func inBubbleOf(t *testing.T, change func(*Config), body func(t *testing.T, s *Server)) {
-	t.Helper()
-	testenv.Run(t, func(t *testing.T) {
-		cfg := testConfig()
-		change(&cfg)
-		s, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		// Not Run: the watch for hang-ups waits for real files, which stops the
-		// bubble's clock.
-		done := make(chan struct{})
-		go func() { s.sweepUntil(ctx); close(done) }()
-		body(t, s)
+	s := newServer(t, change)
+	var sweeping sync.WaitGroup
+	sweeping.Go(func() { s.sweepUntil(t.Context()) })
+	t.Cleanup(func() {
+		sweeping.Wait()
 		mustBeConsistent(t, s)
-		cancel()
-		<-done
 	})
+	return s
 }
 
 // say handles messages as an HTTP request would, without the waiting.

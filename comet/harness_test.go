@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,20 +16,33 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/valyala/fasthttp"
-	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// patience is how long a test waits for what must happen.
+// patience is how long a test in virtual time waits for what must happen. It is less than Timeout, so a held connect
+// that nothing wakes fails the test.
 const patience = 10 * time.Second
 
-// shortWriteTimeout is the WriteTimeout of tests that wait for it to run out. It also limits their TLS
-// handshakes and all their other answers, so it has to outlast a stall of a busy machine.
+// realPatience takes the place of patience on real sockets, where a busy machine may stall a test for a long time.
+const realPatience = 2 * time.Minute
+
+func patienceOf(tb testing.TB) time.Duration {
+	if testenv.Virtual(tb) {
+		return patience
+	}
+	return realPatience
+}
+
+// deadline is the time at which a test stops waiting for a connection.
+func deadline(tb testing.TB) time.Time { return time.Now().Add(patienceOf(tb)) }
+
+// shortWriteTimeout is the WriteTimeout of tests that wait for it to run out on real sockets.
 const shortWriteTimeout = time.Second
 
-// fixture is a comet that serves a listener in memory, or a TCP one.
+// fixture is a comet that serves. In testenv.Run, its connections wait in goroutines. Outside, they are real sockets,
+// which the comet parks on Linux.
 type fixture struct {
 	*Server
 	tb     testing.TB
@@ -38,7 +50,6 @@ type fixture struct {
 	dial   func() (net.Conn, error)
 	stop   func() // ends Serve and waits for it
 
-	running atomic.Bool // waitRunning has seen the poller run
 }
 
 func testConfig() Config {
@@ -48,59 +59,34 @@ func testConfig() Config {
 	return cfg
 }
 
-// start serves in memory.
+// start serves on the test's network. In TestOverTLS, the clients come through a proxy that speaks TLS.
 func start(tb testing.TB, change func(*Config)) *fixture {
-	ln := fasthttputil.NewInmemoryListener()
-	return startOn(tb, ln, ln.Dial, change, nil)
+	tb.Helper()
+	return startPrepared(tb, change, nil)
 }
 
-// startTCP serves on loopback, for what needs real sockets; over TLS in TestOverTLS.
-func startTCP(tb testing.TB, change func(*Config)) *fixture {
+// startPrepared is like start, but lets prepare register something before the comet serves.
+func startPrepared(tb testing.TB, change func(*Config), prepare func(*Server)) *fixture {
 	tb.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
+	s := newServer(tb, change)
+	if prepare != nil {
+		prepare(s)
 	}
-	addr := ln.Addr().String()
+	ln, dial := listen(tb)
 	if overTLS(tb) {
-		ln, addr = TLSListener(ln, certificate(tb)), tlstest.Stunnel(tb, addr)
-	}
-	f := startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, withLongSessions(change), nil)
-	f.waitRunning()
-	return f
-}
-
-// withLongSessions keeps sessions that do not connect, unless change says otherwise. Real sockets run in real time, in
-// which a busy machine may need longer than MaxInterval for a test.
-func withLongSessions(change func(*Config)) func(*Config) {
-	return func(c *Config) {
-		c.MaxInterval = time.Hour
-		if change != nil {
-			change(c)
-		}
-	}
-}
-
-func startOn(tb testing.TB, ln net.Listener, dial func() (net.Conn, error), change func(*Config), cloud Cloud) *fixture {
-	tb.Helper()
-	cfg := testConfig()
-	if change != nil {
-		change(&cfg)
-	}
-	s, err := New(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	if cloud != nil {
-		s.SetCloud(cloud)
+		dial = dialerTo(tb, tlstest.Stunnel(tb, ln.Addr().String()))
+		ln = TLSListener(ln, certificate(tb))
 	}
 	return serve(tb, s, ln, dial)
 }
 
-// startPrepared serves in memory, after something has been registered.
-func startPrepared(tb testing.TB, change func(*Config), prepare func(*Server)) *fixture {
+// newServer makes a comet that does not run yet. In real time, no timeout runs out unless change says otherwise.
+func newServer(tb testing.TB, change func(*Config)) *Server {
 	tb.Helper()
 	cfg := testConfig()
+	if !testenv.Virtual(tb) {
+		liftTimeouts(&cfg)
+	}
 	if change != nil {
 		change(&cfg)
 	}
@@ -108,30 +94,44 @@ func startPrepared(tb testing.TB, change func(*Config), prepare func(*Server)) *
 	if err != nil {
 		tb.Fatal(err)
 	}
-	if prepare != nil {
-		prepare(s)
-	}
-	ln := fasthttputil.NewInmemoryListener()
-	return serve(tb, s, ln, ln.Dial)
+	return s
+}
+
+func liftTimeouts(c *Config) {
+	c.Timeout = time.Hour
+	c.MaxInterval = time.Hour
+	c.HalleyMaxInterval = time.Hour
+	c.ReadTimeout = time.Hour
+	c.WriteTimeout = time.Hour
+	c.IdleTimeout = time.Hour
+	c.WebSocketIdleTimeout = 2 * time.Hour
+	c.ShutdownTimeout = realPatience / 2
+}
+
+// startOn is like start for a test that has its own listener.
+func startOn(tb testing.TB, ln net.Listener, dial func() (net.Conn, error), change func(*Config)) *fixture {
+	tb.Helper()
+	return serve(tb, newServer(tb, change), ln, dial)
 }
 
 func serve(tb testing.TB, s *Server, ln net.Listener, dial func() (net.Conn, error)) *fixture {
 	if overNetHTTP(tb) {
-		if _, ok := ln.(*fasthttputil.InmemoryListener); ok {
-			ln, dial = loopback(tb) // net/http takes the timeouts of that listener's connections for hang-ups
-		}
+
 		return serveBy(tb, s, ln, dial, mounted(s, &http.Server{Handler: s, ConnContext: ConnContext}))
 	}
 	return serveBy(tb, s, ln, dial, s.Serve)
 }
 
 func serveBy(tb testing.TB, s *Server, ln net.Listener, dial func() (net.Conn, error), serve func(context.Context, net.Listener) error) *fixture {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.WithoutCancel(testenv.Context(tb)))
 	done := make(chan error, 1)
 	go func() { done <- serve(ctx, ln) }()
 	f := &fixture{Server: s, tb: tb, dial: dial, client: &fasthttp.Client{
 		Dial: func(string) (net.Conn, error) { return dial() },
 	}}
+	if !testenv.Virtual(tb) {
+		f.client.MaxIdleConnDuration = time.Hour // Tests count the idle connections.
+	}
 	stopped := false
 	f.stop = func() {
 		if stopped {
@@ -150,11 +150,12 @@ func serveBy(tb testing.TB, s *Server, ln net.Listener, dial func() (net.Conn, e
 			if err := f.leftoverCheck(); err != nil {
 				tb.Errorf("after the end: %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(patienceOf(tb)):
 			tb.Error("Serve does not end")
 		}
 	}
 	tb.Cleanup(f.stop)
+	f.waitRunning()
 	return f
 }
 
@@ -279,6 +280,11 @@ func clientID(tb testing.TB, body string) string {
 	return replies[0].ClientID
 }
 
+// advised is the advice in this comet's reply to a connect.
+func (f *fixture) advised() string {
+	return fmt.Sprintf(`"advice":{"reconnect":"retry","interval":0,"timeout":%d}`, f.cfg.Timeout.Milliseconds())
+}
+
 // session is the server's side of a clientId.
 func (f *fixture) session(id string) *session {
 	f.tb.Helper()
@@ -303,13 +309,13 @@ func (f *fixture) waitHeld(id string) {
 // eventually waits until the condition holds.
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	testenv.Until(tb, patience, what, ok)
+	testenv.Until(tb, patienceOf(tb), what, ok)
 }
 
 // receive takes from a channel, in time.
 func receive[T any](tb testing.TB, what string, ch <-chan T) T {
 	tb.Helper()
-	return testenv.Receive(tb, patience, what, ch)
+	return testenv.Receive(tb, patienceOf(tb), what, ch)
 }
 
 func mustHold(tb testing.TB, got string, parts ...string) {
@@ -380,7 +386,7 @@ func (c *wsClient) say(messages string) {
 // hear reads one frame.
 func (c *wsClient) hear() string {
 	c.tb.Helper()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(deadline(c.tb))
 	_, body, err := c.ReadMessage()
 	if err != nil {
 		c.tb.Fatalf("nothing heard: %v", err)
@@ -392,7 +398,7 @@ func (c *wsClient) hear() string {
 // closed reads until the server closes, and returns the code.
 func (c *wsClient) closed() int {
 	c.tb.Helper()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(deadline(c.tb))
 	for {
 		if _, _, err := c.ReadMessage(); err != nil {
 			if e := (*websocket.CloseError)(nil); errors.As(err, &e) {

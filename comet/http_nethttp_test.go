@@ -52,20 +52,15 @@ func TestOverNetHTTP(t *testing.T) {
 	}
 }
 
-// startMounted serves on loopback with web, whose handler is made by wrap.
+// startMounted serves with web, whose handler is made by wrap.
 func startMounted(t *testing.T, web *http.Server, change func(*Config), wrap func(*Server) http.Handler) *fixture {
 	t.Helper()
-	cfg := testConfig()
-	withLongSessions(change)(&cfg)
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := newServer(t, change)
 	web.Handler = s
 	if wrap != nil {
 		web.Handler = wrap(s)
 	}
-	ln, dial := loopback(t)
+	ln, dial := listen(t)
 	return serveBy(t, s, ln, dial, mounted(s, web))
 }
 
@@ -154,7 +149,8 @@ func TestHeadersOfMiddleware(t *testing.T) {
 
 // Where a late answer would be discarded, a connect is answered in time. Where the client has gone, its messages stay.
 func TestHoldWithinTheRequest(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		id := clientID(t, postTo(t.Context(), s, "/cometd", handshakeBody).Body.String())
 		connect := strings.ReplaceAll(connectBody, "%", id)
 		postTo(t.Context(), s, "/cometd", connect)
@@ -179,7 +175,7 @@ func TestHoldWithinTheRequest(t *testing.T) {
 		for _, held := range []time.Duration{time.Second, 0} { // at first, nothing watches the client
 			ctx, hangUp := context.WithCancel(t.Context())
 			go postTo(ctx, s, "/cometd", connect)
-			time.Sleep(held) // of the bubble
+			time.Sleep(held)
 			synctest.Wait()
 			hangUp()
 			synctest.Wait()
@@ -195,76 +191,81 @@ func TestHoldWithinTheRequest(t *testing.T) {
 // A held connect and a WebSocket outlast the server's timeouts, also behind a wrapper.
 func TestTimeoutsOfNetHTTP(t *testing.T) {
 	t.Parallel()
-	web := &http.Server{ReadTimeout: shortWriteTimeout, WriteTimeout: shortWriteTimeout, IdleTimeout: time.Hour}
-	f := startMounted(t, web, nil, func(s *Server) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.ServeHTTP(wrappedWriter{w}, r) })
+	testenv.Run(t, func(t *testing.T) {
+		web := &http.Server{ReadTimeout: time.Second, WriteTimeout: time.Second, IdleTimeout: time.Hour}
+		f := startMounted(t, web, nil, func(s *Server) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.ServeHTTP(wrappedWriter{w}, r) })
+		})
+		id, publisher, ws := f.connected("/b"), f.connected(), f.ws().shake("/b")
+		held := f.held(id, connectBody)
+		f.waitHeld(id)
+		time.Sleep(2 * time.Second)
+		publish(f, publisher, "/b", 1)
+		mustHold(t, receive(t, "the held connect", held).body, `"data":1`)
+		mustHold(t, ws.hear(), `"data":1`)
+		ws.say(`[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/b"}]`)
+		mustHold(t, ws.hear(), `"successful":true`)
 	})
-	id, publisher, ws := f.connected("/b"), f.connected(), f.ws().shake("/b")
-	held := f.held(id, connectBody)
-	f.waitHeld(id)
-	<-time.After(shortWriteTimeout * 5 / 4)
-	publish(f, publisher, "/b", 1)
-	mustHold(t, receive(t, "the held connect", held).body, `"data":1`)
-	mustHold(t, ws.hear(), `"data":1`)
-	ws.say(`[{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/b"}]`)
-	mustHold(t, ws.hear(), `"successful":true`)
 }
 
 // The answer to an upgrade has the headers of middleware, and a frame that came with the upgrade is not lost.
 func TestUpgradeBehindMiddleware(t *testing.T) {
 	t.Parallel()
-	for status, wrap := range map[int]func(http.ResponseWriter) http.ResponseWriter{
-		101: func(w http.ResponseWriter) http.ResponseWriter { return wrappedWriter{w} },
-		501: func(w http.ResponseWriter) http.ResponseWriter { return plainWriter{w} },
-	} {
-		f := startMounted(t, new(http.Server), nil, func(s *Server) http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				w.Header().Set("X-Request-Id", "7")
-				s.ServeHTTP(wrap(w), r)
+	testenv.Run(t, func(t *testing.T) {
+		for status, wrap := range map[int]func(http.ResponseWriter) http.ResponseWriter{
+			101: func(w http.ResponseWriter) http.ResponseWriter { return wrappedWriter{w} },
+			501: func(w http.ResponseWriter) http.ResponseWriter { return plainWriter{w} },
+		} {
+			f := startMounted(t, new(http.Server), nil, func(s *Server) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					w.Header().Set("X-Request-Id", "7")
+					s.ServeHTTP(wrap(w), r)
+				})
 			})
-		})
-		conn, r := f.raw()
-		conn.Write(append([]byte(upgradeInTwoHeaders), wsframetest.Frame(wsframe.OpText, true, []byte(handshakeBody), true)...))
-		resp, err := http.ReadResponse(r, nil)
-		if err != nil || resp.StatusCode != status || resp.Header.Get("X-Request-Id") != "7" {
-			t.Fatalf("%+v, %v; want %d", resp, err, status)
+			conn, r := f.raw()
+			conn.Write(append([]byte(upgradeInTwoHeaders), wsframetest.Frame(wsframe.OpText, true, []byte(handshakeBody), true)...))
+			resp, err := http.ReadResponse(r, nil)
+			if err != nil || resp.StatusCode != status || resp.Header.Get("X-Request-Id") != "7" {
+				t.Fatalf("%+v, %v; want %d", resp, err, status)
+			}
+			if status == 101 {
+				_, reply, err := wsframetest.Read(r)
+				mustHold(t, fmt.Sprint(string(reply), err), `"successful":true`)
+			} else {
+				mustBe(t, resp.Header.Get("Upgrade"), "")
+				f.connected() // long-polling needs no Hijack
+			}
+			conn.Close()
 		}
-		if status == 101 {
-			_, reply, err := wsframetest.Read(r)
-			mustHold(t, fmt.Sprint(string(reply), err), `"successful":true`)
-		} else {
-			mustBe(t, resp.Header.Get("Upgrade"), "")
-			f.connected() // long-polling needs no Hijack
-		}
-		conn.Close()
-	}
+	})
 }
 
 // Shutdown does not wait for held connects if it ends Run, and their clients are told to go elsewhere.
 func TestShutdownOfNetHTTP(t *testing.T) {
 	t.Parallel()
-	s := testServer(t, patience)
-	s.cfg.Timeout = time.Hour
-	ln, dial := loopback(t)
-	web := &http.Server{Handler: s}
-	f := serveBy(t, s, ln, dial, func(ctx context.Context, ln net.Listener) error {
-		ctx, stop := context.WithCancel(ctx)
-		web.RegisterOnShutdown(stop)
-		go web.Serve(ln)
-		return s.Run(ctx)
+	testenv.Run(t, func(t *testing.T) {
+		s := newServer(t, nil)
+		ln, dial := listen(t)
+		web := &http.Server{Handler: s}
+		f := serveBy(t, s, ln, dial, func(ctx context.Context, ln net.Listener) error {
+			ctx, stop := context.WithCancel(ctx)
+			web.RegisterOnShutdown(stop)
+			go web.Serve(ln)
+			return s.Run(ctx)
+		})
+		id, ws := f.connected(), f.ws().shake()
+		held := f.held(id, connectBody)
+		f.waitHeld(id)
+		ended := make(chan error, 1)
+		go func() { ended <- web.Shutdown(t.Context()) }()
+		mustHold(t, receive(t, "the held connect", held).body, "402::session_unknown")
+		if code := ws.closed(); code != int(wsframe.GoingAway) {
+			t.Errorf("the WebSocket is closed with %d", code)
+		}
+		if err := receive(t, "the end of Shutdown", ended); err != nil {
+			t.Error(err)
+		}
 	})
-	id, ws := f.connected(), f.ws().shake()
-	held := f.held(id, connectBody)
-	f.waitHeld(id)
-	ended := make(chan error, 1)
-	go func() { ended <- web.Shutdown(t.Context()) }()
-	mustHold(t, receive(t, "the held connect", held).body, "402::session_unknown")
-	if code := ws.closed(); code != int(wsframe.GoingAway) {
-		t.Errorf("the WebSocket is closed with %d", code)
-	}
-	if err := receive(t, "the end of Shutdown", ended); err != nil {
-		t.Error(err)
-	}
 }
 
 // Run returns only when the last answer has been written.
@@ -280,7 +281,7 @@ func TestRunWaitsForServeHTTP(t *testing.T) {
 		if !w.Flushed {
 			t.Error("no answer yet")
 		}
-		time.Sleep(time.Second) // of the bubble
+		time.Sleep(time.Second)
 	})
 }
 
@@ -290,76 +291,77 @@ type userKey struct{}
 // through a cancelled poll, the server's WriteTimeout and a large answer.
 func TestTLSAndHTTP2(t *testing.T) {
 	t.Parallel()
-	s := testServer(t, patience)
-	s.cfg.MaxInterval = time.Hour
-	type sight struct{ text, peer string }
-	seen := make(chan sight, 1)
-	s.AddExtension(Extension{Incoming: func(m *Message) bool {
-		if m.Channel == "/who" {
-			r := m.HTTPRequest()
-			seen <- sight{fmt.Sprintln(r.Proto, r.Context().Value(userKey{}), r.Context().Err(), len(r.TLS.PeerCertificates),
-				m.Cookie("json"), m.RemoteAddr(), m.From.RemoteAddr()), r.Header.Get("Peer")}
-		}
-		return true
-	}})
-	serverTLS, clientTLS := tlstest.Configs(t)
-	serverTLS.ClientAuth, serverTLS.NextProtos, clientTLS.Certificates = tls.RequireAnyClientCert, []string{"h2", "http/1.1"}, serverTLS.Certificates
-	ln, dial := loopback(t)
-	f := serveBy(t, s, tls.NewListener(ln, serverTLS), func() (net.Conn, error) {
-		conn, err := dial()
-		return tls.Client(conn, clientTLS), err
-	}, mounted(s, &http.Server{WriteTimeout: shortWriteTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Set("Peer", r.RemoteAddr)
-		r.RemoteAddr = "192.0.2.7"
-		s.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, "ann")))
-	})}))
-	const cookie, who = `a=b; json={"a":1}`, `[{"channel":"/who","clientId":"%","data":1}]`
-	const want = ` ann <nil> 1 {"a":1} 192.0.2.7:0 192.0.2.7:0` + "\n"
-
-	ws := f.ws("Cookie: " + cookie).shake()
-	ws.say(who)
-	mustBe(t, receive(t, "the message", seen).text, "HTTP/1.1"+want)
-
-	id := f.connected("/b")
-	client := &http.Transport{TLSClientConfig: clientTLS.Clone(), ForceAttemptHTTP2: true}
-	defer client.CloseIdleConnections()
-	send := func(ctx context.Context, messages string) <-chan string {
-		answer := make(chan string, 1)
-		go func() {
-			r, _ := http.NewRequestWithContext(ctx, "POST", "https://"+ln.Addr().String()+"/cometd", strings.NewReader(strings.ReplaceAll(messages, "%", id)))
-			r.Header.Set("Cookie", cookie)
-			resp, err := client.RoundTrip(r)
-			if err != nil {
-				answer <- err.Error()
-				return
+	testenv.Run(t, func(t *testing.T) {
+		s := newServer(t, nil)
+		type sight struct{ text, peer string }
+		seen := make(chan sight, 1)
+		s.AddExtension(Extension{Incoming: func(m *Message) bool {
+			if m.Channel == "/who" {
+				r := m.HTTPRequest()
+				seen <- sight{fmt.Sprintln(r.Proto, r.Context().Value(userKey{}), r.Context().Err(), len(r.TLS.PeerCertificates),
+					m.Cookie("json"), m.RemoteAddr(), m.From.RemoteAddr()), r.Header.Get("Peer")}
 			}
-			defer resp.Body.Close()
-			body, _ := io.ReadAll(resp.Body)
-			answer <- string(body)
-		}()
-		return answer
-	}
-	receive(t, "the answer", send(t.Context(), who))
-	first := receive(t, "the message", seen)
-	mustBe(t, first.text, "HTTP/2.0"+want)
+			return true
+		}})
+		serverTLS, clientTLS := tlstest.Configs(t)
+		serverTLS.ClientAuth, serverTLS.NextProtos, clientTLS.Certificates = tls.RequireAnyClientCert, []string{"h2", "http/1.1"}, serverTLS.Certificates
+		ln, dial := listen(t)
+		f := serveBy(t, s, tls.NewListener(ln, serverTLS), func() (net.Conn, error) {
+			conn, err := dial()
+			return tls.Client(conn, clientTLS), err
+		}, mounted(s, &http.Server{WriteTimeout: time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Set("Peer", r.RemoteAddr)
+			r.RemoteAddr = "192.0.2.7"
+			s.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, "ann")))
+		})}))
+		const cookie, who = `a=b; json={"a":1}`, `[{"channel":"/who","clientId":"%","data":1}]`
+		const want = ` ann <nil> 1 {"a":1} 192.0.2.7:0 192.0.2.7:0` + "\n"
 
-	ctx, cancel := context.WithCancel(t.Context())
-	send(ctx, connectBody)
-	f.waitHeld(id)
-	cancel()
-	eventually(t, "the end of the cancelled poll", func() bool { return heldConnects(s) == 0 })
+		ws := f.ws("Cookie: " + cookie).shake()
+		ws.say(who)
+		mustBe(t, receive(t, "the message", seen).text, "HTTP/1.1"+want)
 
-	held := send(t.Context(), connectBody)
-	f.waitHeld(id)
-	<-time.After(shortWriteTimeout * 5 / 4)
-	large := strings.Repeat("x", 3*writeChunk)
-	if err := f.session(id).asPublic().Deliver("/b", large); err != nil {
-		t.Fatal(err)
-	}
-	mustHold(t, receive(t, "the held connect", held), large, `"successful":true`)
-	receive(t, "the answer", send(t.Context(), who))
-	mustBe(t, receive(t, "the message", seen).peer, first.peer)
-	ws.Close()
+		id := f.connected("/b")
+		client := &http.Transport{DialContext: testenv.Dialer(t), TLSClientConfig: clientTLS.Clone(), ForceAttemptHTTP2: true}
+		defer client.CloseIdleConnections()
+		send := func(ctx context.Context, messages string) <-chan string {
+			answer := make(chan string, 1)
+			go func() {
+				r, _ := http.NewRequestWithContext(ctx, "POST", "https://"+ln.Addr().String()+"/cometd", strings.NewReader(strings.ReplaceAll(messages, "%", id)))
+				r.Header.Set("Cookie", cookie)
+				resp, err := client.RoundTrip(r)
+				if err != nil {
+					answer <- err.Error()
+					return
+				}
+				defer resp.Body.Close()
+				body, _ := io.ReadAll(resp.Body)
+				answer <- string(body)
+			}()
+			return answer
+		}
+		receive(t, "the answer", send(t.Context(), who))
+		first := receive(t, "the message", seen)
+		mustBe(t, first.text, "HTTP/2.0"+want)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		send(ctx, connectBody)
+		f.waitHeld(id)
+		cancel()
+		eventually(t, "the end of the cancelled poll", func() bool { return heldConnects(s) == 0 })
+
+		held := send(t.Context(), connectBody)
+		f.waitHeld(id)
+		time.Sleep(2 * time.Second)
+		large := strings.Repeat("x", 3*writeChunk)
+		if err := f.session(id).asPublic().Deliver("/b", large); err != nil {
+			t.Fatal(err)
+		}
+		mustHold(t, receive(t, "the held connect", held), large, `"successful":true`)
+		receive(t, "the answer", send(t.Context(), who))
+		mustBe(t, receive(t, "the message", seen).peer, first.peer)
+		ws.Close()
+	})
 }
 
 // unreadWriter is for a client that reads nothing: a write lasts until the deadline.
@@ -379,7 +381,8 @@ func (w *unreadWriter) Write([]byte) (int, error) {
 }
 
 func TestUnreadAnswerInNetHTTP(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		began := time.Now()
 		s.ServeHTTP(&unreadWriter{ResponseWriter: httptest.NewRecorder()}, httptest.NewRequest("POST", "/cometd", strings.NewReader(handshakeBody)))
 		if took := time.Since(began); took != s.cfg.WriteTimeout {

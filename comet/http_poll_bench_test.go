@@ -149,7 +149,7 @@ type benchPoller struct {
 // suffice.
 func dialBench(addr string, i int) (net.Conn, error) {
 	from := net.TCPAddr{IP: testenv.LoopbackIP(net.IPv4(127, 0, byte(1+i/250), byte(1+i%250)))}
-	return (&net.Dialer{LocalAddr: &from, Timeout: patience}).Dial("tcp4", addr)
+	return (&net.Dialer{LocalAddr: &from, Timeout: realPatience}).Dial("tcp4", addr)
 }
 
 func (c *benchPoller) send(messages string) error {

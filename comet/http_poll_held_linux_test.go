@@ -1,76 +1,73 @@
 package comet
 
 import (
-	"bufio"
 	"crypto/tls"
 	"io"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/comet/internal/park"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A client that closes its sending half after each request, as some clients and proxies do,
 // gets valid answers and all its messages, and does not poll as fast as it can.
 func TestHalfClosed(t *testing.T) {
 	t.Parallel()
-	testHalfClosed(t)
-}
-
-// testHalfClosed returns how long a balancer that lets go of a poll waited for the answer, at most.
-func testHalfClosed(t *testing.T) (slowest time.Duration) {
-	secure := func(t *testing.T, f *fixture) (net.Conn, *bufio.Reader) {
-		conn, err := f.dial()
-		if err != nil {
-			t.Fatal(err)
-		}
-		conn.SetDeadline(time.Now().Add(patience))
-		t.Cleanup(func() { conn.Close() })
-		return conn, bufio.NewReader(conn)
-	}
-	for name, start := range map[string]func(*testing.T) *fixture{
-		"plain": func(t *testing.T) *fixture { return startTCP(t, nil) },
-		"TLS":   func(t *testing.T) *fixture { return startTLS(t, nil).fixture },
-	} {
-		for _, headers := range []string{"", "Connection: close\r\n", "X-Forwarded-For: 10.0.0.1\r\n"} {
+	for name, secure := range map[string]bool{"plain": false, "TLS": true} {
+		for _, headers := range []string{"", "Connection: close\r\n", fromBalancer} {
 			t.Run(name+" "+strings.TrimSpace(headers), func(t *testing.T) {
-				f, open := start(t), secure
-				if name == "plain" {
-					open = func(_ *testing.T, f *fixture) (net.Conn, *bufio.Reader) { return f.raw() }
-				}
-				id, other := f.connected("/b"), f.connected()
-				ask := func() string {
-					conn, r := open(t, f)
-					began := time.Now()
-					io.WriteString(conn, post(headers, strings.ReplaceAll(connectBody, "%", id)))
-					if secure, ok := conn.(*tls.Conn); ok {
-						conn = secure.NetConn()
+				t.Parallel()
+				bothWays(t, func(t *testing.T) {
+					took := testHalfClosed(t, secure, headers)
+					if testenv.Virtual(t) && headers == fromBalancer && took > park.Delay {
+						t.Errorf("a balancer waited %v, want at most %v", took, park.Delay)
 					}
-					if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
-						t.Fatal(err)
-					}
-					text, body := hear(t, r)
-					if !strings.HasPrefix(text, "HTTP/1.1 200 ") || !strings.Contains(body, `"channel":"/meta/connect","successful":true`) {
-						t.Fatalf("%q", text)
-					}
-					if took := time.Since(began); !strings.Contains(body, "/b") && !strings.HasPrefix(headers, "X-") && took < clientGonePause {
-						t.Errorf("told to ask again after %v", took)
-					}
-					return body
-				}
-				ask()
-				publish(f, other, "/b", 1)
-				mustHold(t, ask(), `[{"channel":"/b","data":1},{"id":"9"`)
-				began := time.Now()
-				ask()
-				if strings.HasPrefix(headers, "X-") {
-					slowest = max(slowest, time.Since(began))
-				}
+				})
 			})
 		}
 	}
-	return slowest
 }
+
+// testHalfClosed returns how long the last poll waited for its answer, which has no messages.
+func testHalfClosed(t *testing.T, secure bool, headers string) time.Duration {
+	var f *fixture
+	if secure {
+		f = startTLS(t, nil).fixture
+	} else {
+		f = start(t, nil)
+	}
+	id, other := f.connected("/b"), f.connected()
+	ask := func() (body string, took time.Duration) {
+		conn, r := f.raw()
+		began := time.Now()
+		io.WriteString(conn, post(headers, strings.ReplaceAll(connectBody, "%", id)))
+		if secure {
+			conn = conn.(*tls.Conn).NetConn()
+		}
+		if err := conn.(testenv.Conn).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		text, body := hear(t, r)
+		took = time.Since(began)
+		mustHold(t, text, "HTTP/1.1 200 ", `"channel":"/meta/connect","successful":true`)
+		if !strings.Contains(body, "/b") && headers != fromBalancer && took < clientGonePause {
+			t.Errorf("told to ask again after %v, want at least %v", took, clientGonePause)
+		}
+		return body, took
+	}
+	ask()
+	publish(f, other, "/b", 1)
+	body, _ := ask()
+	mustHold(t, body, `[{"channel":"/b","data":1},{"id":"9"`)
+	_, took := ask()
+	return took
+}
+
+// fromBalancer is a header by which a comet knows that a request has passed a balancer.
+const fromBalancer = "X-Forwarded-For: 10.0.0.1\r\n"
 
 // blockingTask keeps the flusher busy.
 type blockingTask struct{ begun, over chan struct{} }
@@ -90,7 +87,8 @@ func TestHangupBeforeTheAnswerKeepsMessages(t *testing.T) {
 		"reset":       func(c *net.TCPConn) { c.SetLinger(0); c.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startTCP(t, nil)
+			t.Parallel()
+			f := start(t, nil)
 			f.flusher.MaxWorkers = 1
 			id, other := f.connected("/b"), f.connected()
 			conn, r := f.raw()

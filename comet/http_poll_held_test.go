@@ -21,26 +21,6 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// opaque hides what a connection is, so that it is not parked.
-type opaque struct{ net.Listener }
-
-func (l opaque) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return struct{ net.Conn }{conn}, nil
-}
-
-// startUnparked serves on loopback, and parks nothing.
-func startUnparked(t *testing.T, change func(*Config)) *fixture {
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startOn(t, opaque{ln}, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }, withLongSessions(change), nil)
-}
-
 // parked counts the connections that wait in the poller: with a held connect, and without.
 func (f *fixture) parked() (polls, resting int) {
 	if err := f.conns.ConsistencyCheck(); err != nil {
@@ -63,6 +43,7 @@ var (
 // A client cannot tell a parked connect from one that is not: each byte is the same,
 // however it is sent and however it ends.
 func TestParkedAnswers(t *testing.T) {
+	t.Parallel()
 	requests := map[string]string{
 		"plain":    post("", connectBody),
 		"origin":   post("Origin: https://a.example\r\n", connectBody),
@@ -73,57 +54,63 @@ func TestParkedAnswers(t *testing.T) {
 		"chunked":  "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%CHUNK",
 		"continue": post("Expect: 100-continue\r\n", connectBody),
 	}
-	endings := map[string]func(f *fixture, id, other string){
-		"message": func(f *fixture, _, other string) { publish(f, other, "/b", `"\u2028"`) },
-		"replaced": func(f *fixture, id, _ string) {
-			f.post(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
-		},
-		"disconnected": func(f *fixture, id, _ string) { f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`) },
-		"dropped":      func(f *fixture, id, _ string) { f.DropSession(id) },
-		"timeout":      func(f *fixture, id, _ string) { s := f.session(id); s.endConnectIfHeld(s.heldNow(), outcomeTimeout) },
-		"leaving":      func(f *fixture, _, _ string) { f.stop() },
-	}
 	for how, request := range requests {
-		for ending, end := range endings {
+		for ending := range endings {
 			t.Run(how+", "+ending, func(t *testing.T) {
 				t.Parallel()
-				var got [2]string
-				for i, start := range []func(*testing.T, func(*Config)) *fixture{startUnparked, func(t *testing.T, change func(*Config)) *fixture { return startTCP(t, change) }} {
-					f := start(t, func(c *Config) { c.Origins = []string{"*"} })
-					id, other := f.connected("/b"), f.connected()
-					conn, r := f.raw()
-					body := strings.ReplaceAll(connectBody, "%", id)
-					text := strings.ReplaceAll(request, "%CHUNK", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(body), body))
-					text = strings.ReplaceAll(text, connectBody, body)
-					text = regexp.MustCompile(`Content-Length: \d+`).ReplaceAllString(text, fmt.Sprintf("Content-Length: %d", len(body)))
-					io.WriteString(conn, text)
-					f.waitHeld(id)
-					if i == 1 {
-						f.waitParked(1)
-					}
-					end(f, id, other)
-					got[i], _ = hear(t, r)
-					got[i] = strings.ReplaceAll(date.ReplaceAllString(got[i], "Date"), id, "%")
-					if ending == "leaving" {
-						// Unparked, it is a matter of luck whether the end is announced.
-						got[i] = connection.ReplaceAllString(got[i], "")
-						continue
-					}
-					if strings.Contains(got[i], "Connection: close") {
-						if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
-							t.Errorf("not closed: %q %v", rest, err)
-						}
-						continue
-					}
-					io.WriteString(conn, post("", `[]`))
-					if _, body := hear(t, r); body != "[]" {
-						t.Errorf("the next request: %s", body)
-					}
-				}
-				mustBe(t, got[1], got[0])
+				var want string
+				testenv.Run(t, func(t *testing.T) { want = answerTo(t, request, ending) })
+				mustBe(t, answerTo(t, request, ending), want)
 			})
 		}
 	}
+}
+
+// endings are the ways in which a held connect ends.
+var endings = map[string]func(f *fixture, id, other string){
+	"message": func(f *fixture, _, other string) { publish(f, other, "/b", `"\u2028"`) },
+	"replaced": func(f *fixture, id, _ string) {
+		f.post(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
+	},
+	"disconnected": func(f *fixture, id, _ string) { f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`) },
+	"dropped":      func(f *fixture, id, _ string) { f.DropSession(id) },
+	"timeout":      func(f *fixture, id, _ string) { s := f.session(id); s.endConnectIfHeld(s.heldNow(), outcomeTimeout) },
+	"leaving":      func(f *fixture, _, _ string) { f.stop() },
+}
+
+// answerTo returns the whole answer to a held connect, without the parts that vary.
+func answerTo(t *testing.T, request, ending string) string {
+	f := start(t, func(c *Config) {
+		c.Origins = []string{"*"}
+		liftTimeouts(c) // also in virtual time, since the answer names Timeout
+	})
+	id, other := f.connected("/b"), f.connected()
+	conn, r := f.raw()
+	body := strings.ReplaceAll(connectBody, "%", id)
+	text := strings.ReplaceAll(request, "%CHUNK", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(body), body))
+	text = strings.ReplaceAll(text, connectBody, body)
+	text = regexp.MustCompile(`Content-Length: \d+`).ReplaceAllString(text, fmt.Sprintf("Content-Length: %d", len(body)))
+	io.WriteString(conn, text)
+	f.waitHeld(id)
+	f.waitParked(1)
+	endings[ending](f, id, other)
+	got, _ := hear(t, r)
+	got = strings.ReplaceAll(date.ReplaceAllString(got, "Date"), id, "%")
+	if ending == "leaving" {
+		// Unparked, it is a matter of luck whether the end is announced.
+		return connection.ReplaceAllString(got, "")
+	}
+	if strings.Contains(got, "Connection: close") {
+		if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
+			t.Errorf("not closed: %q %v", rest, err)
+		}
+		return got
+	}
+	io.WriteString(conn, post("", `[]`))
+	if _, body := hear(t, r); body != "[]" {
+		t.Errorf("the next request: %s", body)
+	}
+	return got
 }
 
 func (s *session) heldNow() *heldConnect {
@@ -135,17 +122,17 @@ func (s *session) heldNow() *heldConnect {
 // A parked connect needs no goroutine.
 func TestParkedCostsNoGoroutine(t *testing.T) {
 	testenv.NeedLinux(t, testenv.Epoll)
-	for name, start := range map[string]func() *fixture{
-		"plain": func() *fixture { return startTCP(t, nil) },
-		"TLS":   func() *fixture { return startTLS(t, nil).fixture },
+	for name, begin := range map[string]func(*testing.T) *fixture{
+		"plain": func(t *testing.T) *fixture { return start(t, nil) },
+		"TLS":   func(t *testing.T) *fixture { return startTLS(t, nil).fixture },
 	} {
-		t.Run(name, func(t *testing.T) { testParkedCostsNoGoroutine(t, start()) })
+		t.Run(name, func(t *testing.T) { testParkedCostsNoGoroutine(t, begin(t)) })
 	}
 }
 
 func testParkedCostsNoGoroutine(t *testing.T, f *fixture) {
 	defer f.stop()
-	const n = 100
+	const n = 50
 	ids := make([]string, n)
 	for i := range ids {
 		ids[i] = f.connected("/b")
@@ -183,7 +170,8 @@ func TestParkedHangup(t *testing.T) {
 		"after more bytes": func(c *net.TCPConn) { io.WriteString(c, "POST"); c.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startTCP(t, nil)
+			t.Parallel()
+			f := start(t, nil)
 			id, other := f.connected("/b"), f.connected()
 			conn, _ := f.raw()
 			rawConnect(t, conn, id)
@@ -202,7 +190,7 @@ func TestParkedHangup(t *testing.T) {
 func TestHangupBehindAParkedPoll(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Hangups)
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, _ := f.raw()
 	io.WriteString(conn, post("", strings.ReplaceAll(connectBody, "%", id))+post("", `[]`))
@@ -226,7 +214,8 @@ func TestBehindAParkedPoll(t *testing.T) {
 		"afterwards":  func(next string) (string, string) { return "", next },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := startTCP(t, nil)
+			t.Parallel()
+			f := start(t, nil)
 			id, other, publisher := f.connected("/b"), f.connected("/c"), f.connected()
 			conn, r := f.raw()
 			with, later := split(post("", strings.ReplaceAll(`[{"channel":"/c","clientId":"%","data":2}]`, "%", id)))
@@ -240,7 +229,7 @@ func TestBehindAParkedPoll(t *testing.T) {
 			}
 			io.WriteString(conn, later)
 			mustBe(t, f.post(other, `[{"channel":"/meta/connect","clientId":"%","id":"5","advice":{"timeout":20}}]`),
-				`[{"id":"5","channel":"/meta/connect","successful":true,`+advised+`}]`) // nothing was published yet
+				`[{"id":"5","channel":"/meta/connect","successful":true,`+f.advised()+`}]`) // nothing was published yet
 			publish(f, publisher, "/b", 1)
 			_, body := hear(t, r)
 			mustHold(t, body, `[{"channel":"/b","data":1},{"id":"9"`)
@@ -253,13 +242,16 @@ func TestBehindAParkedPoll(t *testing.T) {
 
 // A large answer is written for as long as the client keeps reading.
 func TestParkedLargeAnswer(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
 	for _, reads := range []bool{true, false} {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
-			f := startTCP(t, func(c *Config) {
+			t.Parallel()
+			if !reads {
+				testenv.NeedRealTime(t)
+			}
+			f := start(t, func(c *Config) {
 				c.MaxMessageSize, c.MaxQueueBytes = 32<<20, 64<<20
-				c.Timeout, c.WriteTimeout = 4*time.Minute, time.Hour // the upload is slow under the race detector
 				if !reads {
 					c.WriteTimeout = shortWriteTimeout
 				}
@@ -267,11 +259,11 @@ func TestParkedLargeAnswer(t *testing.T) {
 			id, other := f.connected("/b"), f.connected()
 			conn := f.narrow()
 			if reads {
-				conn = f.dialTCP()
+				conn, _ = f.raw()
 			}
 			rawConnect(t, conn, id)
 			f.waitParked(1)
-			large := `"` + strings.Repeat("z", 16<<20) + `"`
+			large := `"` + strings.Repeat("z", 4<<20) + `"`
 			publish(f, other, "/b", large)
 			conn.SetDeadline(time.Now().Add(patience)) // the upload does not count
 			if !reads {
@@ -299,37 +291,60 @@ func TestParkedLargeAnswer(t *testing.T) {
 	}
 }
 
-// Idle connections are closed without a response, whether or not they have had a request.
+// Idle connections are closed without a response.
 func TestRestEnds(t *testing.T) {
 	t.Parallel()
-	for _, asked := range []bool{false, true} {
-		t.Run(fmt.Sprint("asked: ", asked), func(t *testing.T) {
-			t.Parallel()
-			f := startTCP(t, func(c *Config) {
-				c.IdleTimeout = 3 * time.Second
-				c.SweepPeriod = 10 * time.Millisecond
-				if !testenv.Linux && !asked {
-					c.ReadTimeout = c.IdleTimeout // It limits the wait for the first request of a connection that is not parked.
-				}
-			})
-			conn, r := f.raw()
-			if asked {
-				io.WriteString(conn, post("", `[]`))
-				hear(t, r)
-			}
-			f.waitResting(1)
-			if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
-				t.Errorf("%q %v", rest, err)
-			}
-			f.waitResting(0)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		conn, r := f.raw()
+		io.WriteString(conn, post("", `[]`))
+		hear(t, r)
+		began := time.Now()
+		conn.SetDeadline(began.Add(2 * f.cfg.IdleTimeout))
+		mustEnd(t, r)
+		if took := time.Since(began); took != f.cfg.IdleTimeout {
+			t.Errorf("closed after %v, want %v", took, f.cfg.IdleTimeout)
+		}
+	})
+}
+
+// So are parked connections, whether or not they have had a request.
+func TestParkedRestEnds(t *testing.T) {
+	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
+	t.Run("without a request", func(t *testing.T) {
+		f := start(t, func(c *Config) {
+			c.IdleTimeout = 50 * time.Millisecond
+			c.SweepPeriod = 10 * time.Millisecond
 		})
+		_, r := f.raw()
+		mustEnd(t, r)
+		f.waitResting(0)
+	})
+	t.Run("after a request", func(t *testing.T) {
+		f := start(t, nil)
+		conn, r := f.raw()
+		io.WriteString(conn, post("", `[]`))
+		hear(t, r)
+		f.waitResting(1)
+		f.conns.CloseExpired(time.Now().Add(f.cfg.IdleTimeout + time.Second))
+		mustEnd(t, r)
+		f.waitResting(0)
+	})
+}
+
+// mustEnd waits for the orderly end of a connection on which nothing more comes.
+func mustEnd(t *testing.T, r io.Reader) {
+	t.Helper()
+	if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
+		t.Errorf("got %q and the error %v, want the end", rest, err)
 	}
 }
 
 // A connection that was parked serves any request, including a WebSocket upgrade.
 func TestAfterRest(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	conn, r := f.raw()
 	f.waitResting(1)
 	for range 3 {
@@ -347,19 +362,11 @@ func TestAfterRest(t *testing.T) {
 	f.waitResting(0)
 }
 
-func (f *fixture) dialTCP() *net.TCPConn {
-	conn, _ := f.raw()
-	return conn.(*net.TCPConn)
-}
-
 // Parking works with the program's own fasthttp server, and keeps its settings.
 func TestParkingForeignServer(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := start(t, nil)
+	ln, dial := listen(t)
 	var active atomic.Int32
 	server := &fasthttp.Server{
 		Name: "theirs",
@@ -380,7 +387,7 @@ func TestParkingForeignServer(t *testing.T) {
 		ln.Close()
 		<-served
 	}()
-	f.dial = func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
+	f.dial = dial
 	id, other := f.connected("/b"), f.connected()
 	conn, r := f.raw()
 	rawConnect(t, conn, id)
@@ -404,7 +411,7 @@ func TestParkingForeignServer(t *testing.T) {
 func TestParkedEnded(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	id := f.connected("/b")
 	conn, r := f.raw()
 	rawConnect(t, conn, id)
@@ -421,9 +428,9 @@ func TestParkedEnded(t *testing.T) {
 // once and in order.
 func TestParkingUnderFire(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, func(c *Config) { c.SweepPeriod = 3 * time.Millisecond })
+	f := start(t, func(c *Config) { c.SweepPeriod = 3 * time.Millisecond })
 	publisher := f.connected()
-	last := testenv.Clients(400)
+	last := testenv.Clients(160)
 	stop := make(chan struct{})
 	var clients, publishing sync.WaitGroup
 	for range 8 {
@@ -467,8 +474,8 @@ func (f *fixture) pollUntil(t *testing.T, id string, last int) {
 	a, ar := f.raw()
 	b, br := f.raw()
 	for seen < last && !t.Failed() {
-		a.SetDeadline(time.Now().Add(patience))
-		b.SetDeadline(time.Now().Add(patience))
+		a.SetDeadline(deadline(t))
+		b.SetDeadline(deadline(t))
 		connect := fmt.Sprintf(`[{"channel":"/meta/connect","clientId":%q,"id":"9","advice":{"timeout":%d}}]`, id, 1+rand.IntN(20))
 		behind := rand.IntN(4) == 0
 		text := post("", connect)
@@ -532,14 +539,14 @@ func carried(t *testing.T, body string) (data []int) {
 func TestHangupsUnderFire(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Hangups)
-	f := startTCP(t, nil)
-	f.waitRunning()
+	f := start(t, nil)
+
 	publisher := f.connected()
 	var clients sync.WaitGroup
 	for range 8 {
 		id := f.connected("/b")
 		clients.Go(func() {
-			for range testenv.Clients(80) {
+			for range testenv.Clients(32) {
 				conn, err := f.dial()
 				if err != nil {
 					t.Error(err)

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -61,26 +61,28 @@ func TestHTTP(t *testing.T) {
 		{name: "preflight", method: "OPTIONS", path: "/cometd", headers: "Origin: https://comet.example", status: 200},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := start(t, nil)
-			var headers []string
-			if c.headers != "" {
-				headers = strings.Split(c.headers, "\n")
-			}
-			r := f.request(c.method, c.path, c.body, headers...)
-			if r.status != c.status {
-				t.Errorf("status %d, want %d: %s", r.status, c.status, r.body)
-			}
-			mustHold(t, r.body, c.holds)
-			want := 0.0
-			if c.refused != "" {
-				want = 1
-			}
-			if got := f.refusals(c.refused); c.refused != "" && got != want {
-				t.Errorf("%s counted %v times", c.refused, got)
-			}
-			if c.status == 200 && c.method != "OPTIONS" && string(r.header.Peek("X-Content-Type-Options")) != "nosniff" {
-				t.Error("no nosniff")
-			}
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				var headers []string
+				if c.headers != "" {
+					headers = strings.Split(c.headers, "\n")
+				}
+				r := f.request(c.method, c.path, c.body, headers...)
+				if r.status != c.status {
+					t.Errorf("status %d, want %d: %s", r.status, c.status, r.body)
+				}
+				mustHold(t, r.body, c.holds)
+				want := 0.0
+				if c.refused != "" {
+					want = 1
+				}
+				if got := f.refusals(c.refused); c.refused != "" && got != want {
+					t.Errorf("%s counted %v times", c.refused, got)
+				}
+				if c.status == 200 && c.method != "OPTIONS" && string(r.header.Peek("X-Content-Type-Options")) != "nosniff" {
+					t.Error("no nosniff")
+				}
+			})
 		})
 	}
 }
@@ -88,48 +90,53 @@ func TestHTTP(t *testing.T) {
 // A path is that of the endpoint however it is written.
 func TestPathsOfTheEndpoint(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	for path, want := range map[string]string{
-		"/cometd": "200", "/cometd;jsessionid=node01": "200", "/cometd;a=b;c/handshake;d": "200", "/%63ometd%2Fhandshake": "200",
-		"//cometd": "200", "/a/../cometd": "404", "/cometdx": "404", "/cometdx;/cometd": "404", "/cometd%3Bx": "404", "/cometd/../admin": "404", "/cometd;a/../admin;/cometd": "404",
-	} {
-		conn, err := f.dial()
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		for path, want := range map[string]string{
+			"/cometd": "200", "/cometd;jsessionid=node01": "200", "/cometd;a=b;c/handshake;d": "200", "/%63ometd%2Fhandshake": "200",
+			"//cometd": "200", "/a/../cometd": "404", "/cometdx": "404", "/cometdx;/cometd": "404", "/cometd%3Bx": "404", "/cometd/../admin": "404", "/cometd;a/../admin;/cometd": "404",
+		} {
+			conn, err := f.dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			conn.SetDeadline(deadline(t))
+			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", path, len(handshakeBody), handshakeBody)
+			if got, err := io.ReadAll(conn); !strings.HasPrefix(string(got), "HTTP/1.1 "+want+" ") {
+				t.Errorf("%s: %q, %v, want %s", path, got, err, want)
+			}
 		}
-		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(patience))
-		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", path, len(handshakeBody), handshakeBody)
-		if got, err := io.ReadAll(conn); !strings.HasPrefix(string(got), "HTTP/1.1 "+want+" ") {
-			t.Errorf("%s: %q, %v, want %s", path, got, err, want)
-		}
-	}
+	})
 }
 
 // A request whose body has two lengths is refused, and what follows it on the
 // connection is not read as another.
 func TestFramedTwice(t *testing.T) {
-	const chunks = "Transfer-Encoding: chunked\r\n"
-	for _, headers := range []string{"content-length: 4\r\n" + chunks, chunks + "Content-Length: 4\r\n"} {
-		f := startTCP(t, nil)
-		conn, err := f.dial()
-		if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		const chunks = "Transfer-Encoding: chunked\r\n"
+		for _, headers := range []string{"content-length: 4\r\n" + chunks, chunks + "Content-Length: 4\r\n"} {
+			f := start(t, nil)
+			conn, err := f.dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			const body = "4\r\n[{}]\r\n0\r\n\r\n"
+			if _, err := io.WriteString(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\n"+headers+"\r\n"+body+"GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+				t.Fatal(err)
+			}
+			conn.SetReadDeadline(deadline(t))
+			all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
+			if got := string(all); !strings.HasPrefix(got, "HTTP/1.1 400 ") || !strings.Contains(got, "Connection: close\r\n") || strings.Count(got, "HTTP/1.1") != 1 {
+				t.Errorf("%q: answer %q", headers, got)
+			}
+			if n := f.refusals(RefusedHTTP); n != 1 {
+				t.Errorf("counted %v times", n)
+			}
 		}
-		defer conn.Close()
-		const body = "4\r\n[{}]\r\n0\r\n\r\n"
-		if _, err := io.WriteString(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\n"+headers+"\r\n"+body+"GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-			t.Fatal(err)
-		}
-		conn.SetReadDeadline(time.Now().Add(patience))
-		all, _ := io.ReadAll(conn) // what was left unread may turn its end into a reset
-		if got := string(all); !strings.HasPrefix(got, "HTTP/1.1 400 ") || !strings.Contains(got, "Connection: close\r\n") || strings.Count(got, "HTTP/1.1") != 1 {
-			t.Errorf("%q: answer %q", headers, got)
-		}
-		if n := f.refusals(RefusedHTTP); n != 1 {
-			t.Errorf("counted %v times", n)
-		}
-	}
+	})
 }
 
 // What fasthttp cannot read as a request is answered and counted, too.
@@ -145,101 +152,103 @@ func TestNotHTTP(t *testing.T) {
 		{"too slow", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n[", "HTTP/1.1 408 ", RefusedSlow},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := startTCP(t, func(cfg *Config) {
-				if c.why == RefusedSlow {
-					cfg.ReadTimeout = 2 * time.Second // it is the time for the first byte, too
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				conn, err := f.dial()
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer conn.Close()
+				if _, err := io.WriteString(conn, c.sent); err != nil {
+					t.Fatal(err)
+				}
+				conn.SetReadDeadline(time.Now().Add(f.cfg.ReadTimeout + time.Second))
+				answer := make([]byte, len(c.status))
+				if _, err := io.ReadFull(conn, answer); err != nil || string(answer) != c.status {
+					t.Errorf("answer %q (%v)", answer, err)
+				}
+				if n := f.refusals(c.why); n != 1 {
+					t.Errorf("%s counted %v times", c.why, n)
 				}
 			})
-			conn, err := f.dial()
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			if _, err := io.WriteString(conn, c.sent); err != nil {
-				t.Fatal(err)
-			}
-			conn.SetReadDeadline(time.Now().Add(patience))
-			answer := make([]byte, len(c.status))
-			if _, err := io.ReadFull(conn, answer); err != nil || string(answer) != c.status {
-				t.Errorf("answer %q (%v)", answer, err)
-			}
-			if n := f.refusals(c.why); n != 1 {
-				t.Errorf("%s counted %v times", c.why, n)
-			}
 		})
 	}
 }
 
 func TestCORS(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(c *Config) { c.Origins, c.CORSHeaders = []string{"https://a.example"}, []string{"traceparent"} })
-	for _, method := range []string{"POST", "OPTIONS"} {
-		r := f.request(method, "/cometd", handshakeBody, "Origin: https://a.example")
-		if got := string(r.header.Peek("Access-Control-Allow-Origin")); got != "https://a.example" {
-			t.Errorf("%s: allow-origin %q", method, got)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.Origins, c.CORSHeaders = []string{"https://a.example"}, []string{"traceparent"} })
+		for _, method := range []string{"POST", "OPTIONS"} {
+			r := f.request(method, "/cometd", handshakeBody, "Origin: https://a.example")
+			if got := string(r.header.Peek("Access-Control-Allow-Origin")); got != "https://a.example" {
+				t.Errorf("%s: allow-origin %q", method, got)
+			}
+			if got := string(r.header.Peek("Access-Control-Allow-Credentials")); got != "true" {
+				t.Errorf("%s: allow-credentials %q", method, got)
+			}
+			if got := string(r.header.Peek("Access-Control-Allow-Headers")); strings.HasSuffix(got, ", traceparent") != (method == "OPTIONS") {
+				t.Errorf("%s: allow-headers %q", method, got)
+			}
 		}
-		if got := string(r.header.Peek("Access-Control-Allow-Credentials")); got != "true" {
-			t.Errorf("%s: allow-credentials %q", method, got)
+		// An error must be readable too.
+		r := f.request("POST", "/cometd", "x", "Origin: https://a.example")
+		if r.status != 400 || string(r.header.Peek("Access-Control-Allow-Origin")) != "https://a.example" {
+			t.Errorf("%d %s", r.status, r.header)
 		}
-		if got := string(r.header.Peek("Access-Control-Allow-Headers")); strings.HasSuffix(got, ", traceparent") != (method == "OPTIONS") {
-			t.Errorf("%s: allow-headers %q", method, got)
+		r = f.request("POST", "/cometd", handshakeBody, "Origin: https://b.example")
+		if r.status != 403 || len(r.header.Peek("Access-Control-Allow-Origin")) > 0 {
+			t.Errorf("%d %s", r.status, r.header)
 		}
-	}
-	// An error must be readable too.
-	r := f.request("POST", "/cometd", "x", "Origin: https://a.example")
-	if r.status != 400 || string(r.header.Peek("Access-Control-Allow-Origin")) != "https://a.example" {
-		t.Errorf("%d %s", r.status, r.header)
-	}
-	r = f.request("POST", "/cometd", handshakeBody, "Origin: https://b.example")
-	if r.status != 403 || len(r.header.Peek("Access-Control-Allow-Origin")) > 0 {
-		t.Errorf("%d %s", r.status, r.header)
-	}
-	// Unless they are listed, scripts may send any headers.
-	f = start(t, func(c *Config) { c.Origins = []string{"https://a.example"} })
-	r = f.request("OPTIONS", "/cometd", "", "Origin: https://a.example", "Access-Control-Request-Headers: baggage,x-csrf")
-	if got := string(r.header.Peek("Access-Control-Allow-Headers")); !strings.HasSuffix(got, ", baggage, x-csrf") {
-		t.Errorf("allow-headers %q", got)
-	}
+		// Unless they are listed, scripts may send any headers.
+		f = start(t, func(c *Config) { c.Origins = []string{"https://a.example"} })
+		r = f.request("OPTIONS", "/cometd", "", "Origin: https://a.example", "Access-Control-Request-Headers: baggage,x-csrf")
+		if got := string(r.header.Peek("Access-Control-Allow-Headers")); !strings.HasSuffix(got, ", baggage, x-csrf") {
+			t.Errorf("allow-headers %q", got)
+		}
+	})
 }
 
 func TestCookie(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	r := f.request("POST", "/cometd", handshakeBody)
-	cookie := string(r.header.PeekCookie("BAYEUX_BROWSER"))
-	value, attributes, _ := strings.Cut(strings.TrimPrefix(cookie, "BAYEUX_BROWSER="), "; ")
-	if tag, _, ok := sticky.SplitCookie(value); !ok || tag != sticky.NameTag("a") {
-		t.Errorf("cookie %q", cookie)
-	}
-	if !strings.EqualFold(attributes, "path=/; HttpOnly") {
-		t.Errorf("attributes %q", attributes)
-	}
-	for name, r := range map[string]response{
-		"any value is adopted":         f.request("POST", "/cometd", handshakeBody, "Cookie: BAYEUX_BROWSER=foreign"),
-		"a handshake that fails":       f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"!"}]`),
-		"anything else but handshakes": f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"x"}]`),
-	} {
-		if c := r.header.PeekCookie("BAYEUX_BROWSER"); r.status != 200 || len(c) > 0 {
-			t.Errorf("%s: %d, cookie %q", name, r.status, c)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		r := f.request("POST", "/cometd", handshakeBody)
+		cookie := string(r.header.PeekCookie("BAYEUX_BROWSER"))
+		value, attributes, _ := strings.Cut(strings.TrimPrefix(cookie, "BAYEUX_BROWSER="), "; ")
+		if tag, _, ok := sticky.SplitCookie(value); !ok || tag != sticky.NameTag("a") {
+			t.Errorf("cookie %q", cookie)
 		}
-	}
-	// The session is found by its clientId alone, and with another cookie.
-	id := f.handshake()
-	r = f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+id+`"}]`, "Cookie: BAYEUX_BROWSER=another")
-	mustHold(t, r.body, `"successful":true`)
+		if !strings.EqualFold(attributes, "path=/; HttpOnly") {
+			t.Errorf("attributes %q", attributes)
+		}
+		for name, r := range map[string]response{
+			"any value is adopted":         f.request("POST", "/cometd", handshakeBody, "Cookie: BAYEUX_BROWSER=foreign"),
+			"a handshake that fails":       f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"!"}]`),
+			"anything else but handshakes": f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"x"}]`),
+		} {
+			if c := r.header.PeekCookie("BAYEUX_BROWSER"); r.status != 200 || len(c) > 0 {
+				t.Errorf("%s: %d, cookie %q", name, r.status, c)
+			}
+		}
+		// The session is found by its clientId alone, and with another cookie.
+		id := f.handshake()
+		r = f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+id+`"}]`, "Cookie: BAYEUX_BROWSER=another")
+		mustHold(t, r.body, `"successful":true`)
 
-	f = start(t, func(c *Config) {
-		c.Cookie = bayeux.Cookie{Name: "HALLEY", Domain: "example", Path: "/x", MaxAge: 60, Secure: true, Partitioned: true, SameSite: "None"}
-	})
-	cookie = string(f.request("POST", "/cometd", handshakeBody).header.PeekCookie("HALLEY"))
-	for _, part := range []string{"max-age=60", "domain=example", "path=/x", "secure", "SameSite=None", "Partitioned"} {
-		if !strings.Contains(strings.ToLower(cookie), strings.ToLower("; "+part)) {
-			t.Errorf("%q lacks %s", cookie, part)
+		f = start(t, func(c *Config) {
+			c.Cookie = bayeux.Cookie{Name: "HALLEY", Domain: "example", Path: "/x", MaxAge: 60, Secure: true, Partitioned: true, SameSite: "None"}
+		})
+		cookie = string(f.request("POST", "/cometd", handshakeBody).header.PeekCookie("HALLEY"))
+		for _, part := range []string{"max-age=60", "domain=example", "path=/x", "secure", "SameSite=None", "Partitioned"} {
+			if !strings.Contains(strings.ToLower(cookie), strings.ToLower("; "+part)) {
+				t.Errorf("%q lacks %s", cookie, part)
+			}
 		}
-	}
-	if strings.Contains(strings.ToLower(cookie), "httponly") {
-		t.Errorf("%q is HttpOnly", cookie)
-	}
+		if strings.Contains(strings.ToLower(cookie), "httponly") {
+			t.Errorf("%q is HttpOnly", cookie)
+		}
+	})
 }
 
 func TestValidateReportsEveryMistake(t *testing.T) {
@@ -276,28 +285,33 @@ func TestValidateReportsEveryMistake(t *testing.T) {
 // Faye's clients send what is published at the moment of a handshake along with it.
 func TestHandshakeOfFayeIsNotAlone(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	const publish = `{"channel":"/b","id":"1","clientId":"lost","data":1}`
-	const handshake = `{"channel":"/meta/handshake","id":"2","version":"1.0","supportedConnectionTypes":["in-process","websocket","long-polling"]}`
-	for _, batch := range []string{publish + "," + handshake, handshake + "," + publish} {
-		r := f.request("POST", "/cometd", "["+batch+"]")
-		if r.status != 200 || !strings.Contains(r.body, `"id":"2","channel":"/meta/handshake","successful":true`) ||
-			!strings.Contains(r.body, `"id":"1","channel":"/b","successful":false,"error":"402::session_unknown"`) {
-			t.Errorf("%s: %d %s", batch, r.status, r.body)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		const publish = `{"channel":"/b","id":"1","clientId":"lost","data":1}`
+		const handshake = `{"channel":"/meta/handshake","id":"2","version":"1.0","supportedConnectionTypes":["in-process","websocket","long-polling"]}`
+		for _, batch := range []string{publish + "," + handshake, handshake + "," + publish} {
+			r := f.request("POST", "/cometd", "["+batch+"]")
+			if r.status != 200 || !strings.Contains(r.body, `"id":"2","channel":"/meta/handshake","successful":true`) ||
+				!strings.Contains(r.body, `"id":"1","channel":"/b","successful":false,"error":"402::session_unknown"`) {
+				t.Errorf("%s: %d %s", batch, r.status, r.body)
+			}
 		}
-	}
-	if r := f.request("POST", "/cometd", "["+handshake+","+handshake+"]"); r.status != 400 {
-		t.Errorf("two handshakes: %d %s", r.status, r.body)
-	}
+		if r := f.request("POST", "/cometd", "["+handshake+","+handshake+"]"); r.status != 400 {
+			t.Errorf("two handshakes: %d %s", r.status, r.body)
+		}
+	})
 }
 
 // The connection is closed after the answer, however the client asks for that.
 func TestConnectionEndsWhenAsked(t *testing.T) {
-	conn, r := startTCP(t, nil).raw()
-	io.WriteString(conn, post("Connection: keep-alive, Close\r\n", handshakeBody))
-	if got, err := io.ReadAll(r); err != nil || !strings.Contains(string(got), "\r\nConnection: close\r\n") {
-		t.Errorf("%v: %q", err, got)
-	}
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		conn, r := start(t, nil).raw()
+		io.WriteString(conn, post("Connection: keep-alive, Close\r\n", handshakeBody))
+		if got, err := io.ReadAll(r); err != nil || !strings.Contains(string(got), "\r\nConnection: close\r\n") {
+			t.Errorf("%v: %q", err, got)
+		}
+	})
 }
 
 // inside would be a request if one in front of it ended too early.
@@ -335,7 +349,7 @@ func TestOneRequestIsOne(t *testing.T) {
 			if strings.Contains(c.not, server) {
 				continue
 			}
-			t.Run(c.name+"/"+server, func(t *testing.T) {
+			test := func(t *testing.T) {
 				conn := dialMounted(t, server)
 				go io.WriteString(conn, c.sent+"GET /behind HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n") // a refusal may come before all of it is read
 				all, _ := io.ReadAll(conn)                                                                     // what was left unread may turn its end into a reset
@@ -354,6 +368,13 @@ func TestOneRequestIsOne(t *testing.T) {
 				if n := strings.Count(got, "HTTP/1.1 "); n != want {
 					t.Errorf("%d answers, not %d: %q", n, want, got)
 				}
+			}
+			t.Run(c.name+"/"+server, func(t *testing.T) {
+				if server == "own" {
+					bothWays(t, test) // Parking reads ahead.
+				} else {
+					testenv.Run(t, test)
+				}
 			})
 		}
 	}
@@ -362,12 +383,9 @@ func TestOneRequestIsOne(t *testing.T) {
 // dialMounted connects to a comet's own server, or to another in which its handler is mounted.
 func dialMounted(t *testing.T, server string) net.Conn {
 	t.Helper()
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	if server != "own" {
-		ln, err := net.Listen("tcp4", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln, dial := listen(t)
 		theirs := &fasthttp.Server{Handler: f.Handler, MaxRequestBodySize: 1 << 20}
 		if server == "streaming" {
 			theirs.StreamRequestBody, theirs.MaxRequestBodySize = true, 8 // read in advance
@@ -378,17 +396,13 @@ func dialMounted(t *testing.T, server string) net.Conn {
 			theirs.Shutdown()
 			<-served
 		})
-		f.dial = func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
+		f.dial = dial
 	}
-	conn, err := f.dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(patience))
+	conn, _ := f.raw()
 	return conn
 }
 
+// This runs in real time, because fasthttp compresses in goroutines that the whole process shares.
 func TestScript(t *testing.T) {
 	t.Parallel()
 	want, err := os.ReadFile("js/halley.js")
@@ -431,72 +445,86 @@ func TestOverNetHTTPScript(t *testing.T) { TestScript(t) }
 
 func TestJSONPObeysOrigins(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(c *Config) { c.Origins = []string{"https://app.example"} })
-	path := "/cometd/handshake?jsonp=cb&message=" + url.QueryEscape(`[{"channel":"/meta/handshake"}]`)
-	for header, want := range map[string]int{
-		"Referer: https://app.example/chat":   200,
-		"Referer: http://comet.example/chat":  200,
-		"Sec-Fetch-Site: same-origin":         200,
-		"Referer: https://other.example/chat": 403,
-		"Sec-Fetch-Site: cross-site":          403,
-	} {
-		if r := f.request("GET", path, "", header); r.status != want {
-			t.Errorf("%s: status %d, want %d", header, r.status, want)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.Origins = []string{"https://app.example"} })
+		path := "/cometd/handshake?jsonp=cb&message=" + url.QueryEscape(`[{"channel":"/meta/handshake"}]`)
+		for header, want := range map[string]int{
+			"Referer: https://app.example/chat":   200,
+			"Referer: http://comet.example/chat":  200,
+			"Sec-Fetch-Site: same-origin":         200,
+			"Referer: https://other.example/chat": 403,
+			"Sec-Fetch-Site: cross-site":          403,
+		} {
+			if r := f.request("GET", path, "", header); r.status != want {
+				t.Errorf("%s: status %d, want %d", header, r.status, want)
+			}
 		}
-	}
-	if sessions, refused := f.Sessions(), f.refusals(RefusedOrigin); sessions != 3 || refused != 2 {
-		t.Errorf("%d sessions, %v refusals", sessions, refused)
-	}
+		if sessions, refused := f.Sessions(), f.refusals(RefusedOrigin); sessions != 3 || refused != 2 {
+			t.Errorf("%d sessions, %v refusals", sessions, refused)
+		}
+	})
 }
 
 // Nothing that a comet keeps is borrowed from a request: what one connection sent
 // stays as it was when fasthttp's buffers are used again.
 func TestNothingIsBorrowed(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	id, publisher := f.handshake(), f.handshake()
-	f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/aaaa","/bbbb/*"]}]`)
-	for _, channel := range []string{"/aaaa", "/bbbb/cccc"} {
-		f.post(publisher, `[{"channel":"`+channel+`","clientId":"%","data":"dddd","ext":{"eeee":1}}]`)
-	}
-	for _, c := range "wxyz" {
-		f.post(publisher, `[{"channel":"/`+strings.Repeat(string(c), 200)+`","clientId":"%","data":"`+strings.Repeat(string(c), 500)+`"}]`)
-	}
-	if got := strings.Join(f.Interests(), " "); got != "/aaaa /bbbb/*" {
-		t.Errorf("interests %s", got)
-	}
-	mustBe(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`),
-		`[{"channel":"/aaaa","data":"dddd","ext":{"eeee":1}},{"channel":"/bbbb/cccc","data":"dddd","ext":{"eeee":1}},{"channel":"/meta/connect","successful":true,`+advised+`}]`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id, publisher := f.handshake(), f.handshake()
+		f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/aaaa","/bbbb/*"]}]`)
+		for _, channel := range []string{"/aaaa", "/bbbb/cccc"} {
+			f.post(publisher, `[{"channel":"`+channel+`","clientId":"%","data":"dddd","ext":{"eeee":1}}]`)
+		}
+		for _, c := range "wxyz" {
+			f.post(publisher, `[{"channel":"/`+strings.Repeat(string(c), 200)+`","clientId":"%","data":"`+strings.Repeat(string(c), 500)+`"}]`)
+		}
+		if got := strings.Join(f.Interests(), " "); got != "/aaaa /bbbb/*" {
+			t.Errorf("interests %s", got)
+		}
+		mustBe(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`),
+			`[{"channel":"/aaaa","data":"dddd","ext":{"eeee":1}},{"channel":"/bbbb/cccc","data":"dddd","ext":{"eeee":1}},{"channel":"/meta/connect","successful":true,`+advised+`}]`)
+	})
 }
 
 // A panic is answered with 500 and counted, and affects no other client.
 func TestPanicsAreContained(t *testing.T) {
 	t.Parallel()
-	cloud := &fakeCloud{} // without its comet: it panics when it is asked
-	ln := fasthttputil.NewInmemoryListener()
-	f := startOn(t, ln, ln.Dial, nil, cloud)
-	if r := f.request("POST", "/cometd", peerHandshake); r.status != 500 {
-		t.Errorf("status %d", r.status)
-	}
-	ws := f.ws()
-	ws.say(peerHandshake)
-	if code := ws.closed(); code != 1011 {
-		t.Errorf("closed with %d", code)
-	}
-	if n := f.refusals(RefusedPanic); n != 2 {
-		t.Errorf("%v counted", n)
-	}
-	f.connected()
+	testenv.Run(t, func(t *testing.T) {
+		cloud := &fakeCloud{} // without its comet: it panics when it is asked
+		f := startPrepared(t, nil, func(s *Server) { s.SetCloud(cloud) })
+		if r := f.request("POST", "/cometd", peerHandshake); r.status != 500 {
+			t.Errorf("status %d", r.status)
+		}
+		ws := f.ws()
+		ws.say(peerHandshake)
+		if code := ws.closed(); code != 1011 {
+			t.Errorf("closed with %d", code)
+		}
+		if n := f.refusals(RefusedPanic); n != 2 {
+			t.Errorf("%v counted", n)
+		}
+		f.connected()
+	})
 }
 
-// serveInMemory serves only the handler, with no goroutine of the comet's own.
-func serveInMemory(tb testing.TB, s *Server) *fasthttp.Client {
-	ln := fasthttputil.NewInmemoryListener()
-	server := s.FasthttpServer()
-	go server.Serve(ln)
-	client := &fasthttp.Client{Dial: func(string) (net.Conn, error) { return ln.Dial() }, ReadTimeout: patience}
-	tb.Cleanup(func() { client.CloseIdleConnections(); ln.Close() })
-	return client
+// sendOneWay sends a body as JSON, as a form or by JSONP.
+func sendOneWay(client *fasthttp.Client, way byte, body string) (int, string, error) {
+	req, resp := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
+	defer fasthttp.ReleaseRequest(req)
+	defer fasthttp.ReleaseResponse(resp)
+	req.SetRequestURI("http://x/cometd")
+	switch way % 3 {
+	case 0, 1:
+		req.Header.SetMethod("POST")
+		req.Header.SetContentType([]string{"application/json", "application/x-www-form-urlencoded"}[way%3])
+		req.SetBodyString(body)
+	default:
+		req.URI().QueryArgs().Set("jsonp", "cb")
+		req.URI().QueryArgs().Set("message", body)
+	}
+	err := client.Do(req, resp)
+	return resp.StatusCode(), string(resp.Body()), err
 }
 
 // FuzzServe sends any body over any of the ways in. Whatever it is, the comet
@@ -520,78 +548,54 @@ func FuzzServe(f *testing.F) {
 			f.Add(way, seed)
 		}
 	}
-	cfg := testConfig()
-	cfg.Timeout = time.Millisecond // nothing is held for long
-	s, err := New(cfg)
-	if err != nil {
-		f.Fatal(err)
-	}
-	client := serveInMemory(f, s)
-	do := func(way byte, body string) (int, string, error) {
-		req, resp := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
-		defer fasthttp.ReleaseRequest(req)
-		defer fasthttp.ReleaseResponse(resp)
-		req.SetRequestURI("http://x/cometd")
-		switch way % 3 {
-		case 0, 1:
-			req.Header.SetMethod("POST")
-			req.Header.SetContentType([]string{"application/json", "application/x-www-form-urlencoded"}[way%3])
-			req.SetBodyString(body)
-		default:
-			req.URI().QueryArgs().Set("jsonp", "cb")
-			req.URI().QueryArgs().Set("message", body)
-		}
-		err := client.Do(req, resp)
-		return resp.StatusCode(), string(resp.Body()), err
-	}
+
 	f.Fuzz(func(t *testing.T, way byte, body string) {
-		_, shaken, err := do(0, handshakeBody)
-		if err != nil {
-			t.Fatal(err)
-		}
-		id := clientID(t, shaken)
-		body = strings.ReplaceAll(body, "%", id)
-		status, answer, err := do(way, body)
-		if err != nil {
-			t.Fatalf("no answer: %v", err)
-		}
-		if status != 200 {
-			if status < 400 || status > 499 {
-				t.Errorf("status %d: %s", status, answer)
+		testenv.Run(t, func(t *testing.T) {
+			client := start(t, nil).client
+			_, shaken, err := sendOneWay(client, 0, handshakeBody)
+			if err != nil {
+				t.Fatal(err)
 			}
-			return
-		}
-		if way%3 == 2 {
-			answer = strings.TrimSuffix(strings.TrimPrefix(answer, "/**/cb("), ");")
-		}
-		var replies []struct {
-			Channel    *string
-			Successful *bool
-			Error      string
-			Data       json.RawMessage
-		}
-		if err := json.Unmarshal([]byte(answer), &replies); err != nil {
-			t.Fatalf("%q: %v", answer, err)
-		}
-		n := 0
-		for _, r := range replies {
-			if r.Successful == nil { // a message
-				if r.Data == nil || r.Channel == nil {
-					t.Errorf("neither reply nor message in %s", answer)
+			id := clientID(t, shaken)
+			body = strings.ReplaceAll(body, "%", id)
+			status, answer, err := sendOneWay(client, way, body)
+			if err != nil {
+				t.Fatalf("no answer: %v", err)
+			}
+			if status != 200 {
+				if status < 400 || status > 499 {
+					t.Errorf("status %d: %s", status, answer)
 				}
-				continue
+				return
 			}
-			n++
-			if *r.Successful != (r.Error == "") || r.Data != nil {
-				t.Errorf("odd reply in %s", answer)
+			if way%3 == 2 {
+				answer = strings.TrimSuffix(strings.TrimPrefix(answer, "/**/cb("), ");")
 			}
-		}
-		if msgs, err := bayeux.Parse([]byte(body)); err == nil && n != len(msgs) {
-			t.Errorf("%d replies to %d messages: %s", n, len(msgs), answer)
-		}
-		do(0, `[{"channel":"/meta/disconnect","clientId":"`+id+`"}]`)
-		if s.Sessions() > 100 {
-			s.sweepExpired(time.Now().Add(time.Hour))
-		}
+			var replies []struct {
+				Channel    *string
+				Successful *bool
+				Error      string
+				Data       json.RawMessage
+			}
+			if err := json.Unmarshal([]byte(answer), &replies); err != nil {
+				t.Fatalf("%q: %v", answer, err)
+			}
+			n := 0
+			for _, r := range replies {
+				if r.Successful == nil { // a message
+					if r.Data == nil || r.Channel == nil {
+						t.Errorf("neither reply nor message in %s", answer)
+					}
+					continue
+				}
+				n++
+				if *r.Successful != (r.Error == "") || r.Data != nil {
+					t.Errorf("odd reply in %s", answer)
+				}
+			}
+			if msgs, err := bayeux.Parse([]byte(body)); err == nil && n != len(msgs) {
+				t.Errorf("%d replies to %d messages: %s", n, len(msgs), answer)
+			}
+		})
 	})
 }

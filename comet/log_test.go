@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/valyala/fasthttp/fasthttputil"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -57,18 +56,21 @@ func mustHavePanickedOnce(t *testing.T, f *fixture, logs *observer.ObservedLogs)
 
 func TestParserPanicEndsOneSocket(t *testing.T) {
 	t.Parallel()
-	core, logs := observer.New(zap.ErrorLevel)
-	ln, armed := fasthttputil.NewInmemoryListener(), new(atomic.Bool)
-	f := startOn(t, drillListener{ln, armed}, ln.Dial, func(c *Config) { c.Log = zap.New(core) }, nil)
-	other, victim := f.ws().shake(), f.ws().shake()
-	armed.Store(true)
-	victim.say("no JSON")
-	if code := victim.closed(); code != 1011 {
-		t.Errorf("closed with %d", code)
-	}
-	mustHavePanickedOnce(t, f, logs)
-	other.say(`[{"channel":"/a","clientId":"%","data":1}]`)
-	mustHold(t, other.hear(), `"successful":true`)
+	testenv.Run(t, func(t *testing.T) {
+		core, logs := observer.New(zap.ErrorLevel)
+		ln, dial := listen(t)
+		armed := new(atomic.Bool)
+		f := startOn(t, drillListener{ln, armed}, dial, func(c *Config) { c.Log = zap.New(core) })
+		other, victim := f.ws().shake(), f.ws().shake()
+		armed.Store(true)
+		victim.say("no JSON")
+		if code := victim.closed(); code != 1011 {
+			t.Errorf("closed with %d", code)
+		}
+		mustHavePanickedOnce(t, f, logs)
+		other.say(`[{"channel":"/a","clientId":"%","data":1}]`)
+		mustHold(t, other.hear(), `"successful":true`)
+	})
 }
 
 func TestTLSPanicEndsOneConnection(t *testing.T) {
@@ -82,13 +84,10 @@ func TestTLSPanicEndsOneConnection(t *testing.T) {
 		}
 		return nil, nil
 	}
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	dial := func() (net.Conn, error) { return tls.Dial("tcp4", ln.Addr().String(), client) }
 	core, logs := observer.New(zap.ErrorLevel)
-	f := startOn(t, TLSListener(ln, server), dial, func(c *Config) { c.Log = zap.New(core) }, nil)
+	f := startOn(t, TLSListener(ln, server), dial, func(c *Config) { c.Log = zap.New(core) })
 	if _, err := dial(); !errors.Is(err, io.EOF) {
 		t.Fatalf("the first handshake ended with %v", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fasthttp/websocket"
 	"go.uber.org/zap"
@@ -13,7 +12,6 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // narrow is a client that takes messages of up to limit bytes, and comes back with its
@@ -32,7 +30,7 @@ func (n *narrow) until(text string) {
 	n.f.tb.Helper()
 	for {
 		n.c.SetReadLimit(n.limit)
-		n.c.SetReadDeadline(time.Now().Add(patience))
+		n.c.SetReadDeadline(deadline(n.f.tb))
 		_, body, err := n.c.ReadMessage()
 		switch {
 		case err == nil:
@@ -75,104 +73,105 @@ func ofSize(kib int) string { return `"` + strings.Repeat("x", kib<<10) + `"` }
 // A message that a client refuses is dropped, and so are those that it is known to
 // refuse: it gets what comes after them.
 func TestRefusedMessageIsDropped(t *testing.T) {
-	testenv.Heavy(t)
-	for name, start := range map[string]func(testing.TB, func(*Config)) *fixture{"parked": startTCP, "waiting": start} {
-		t.Run(name, func(t *testing.T) {
-			core, logs := observer.New(zapcore.WarnLevel)
-			f := start(t, func(c *Config) {
-				c.MaxMessageSize, c.WebSocketPermessageDeflate, c.Log = 8<<20, false, zap.New(core)
-				c.MaxQueueBytes = 64 << 20
-				c.Timeout, c.MaxInterval = 4*time.Minute, time.Hour // no connect is answered, and no session ends, meanwhile
-			})
-			n := &narrow{f: f, c: f.ws().shake("/b"), limit: 100 << 10}
-			publisher := f.connected()
-			publish(f, publisher, "/b", 1)
-			n.until(`"data":1`)
-			publish(f, publisher, "/b", ofSize(4<<10)) // more than the connection has room for
-			publish(f, publisher, "/b", 2)
-			n.until(`"data":2`)
-			if n.comes != 1 {
-				t.Errorf("refused %d times", n.comes)
-			}
-			publish(f, publisher, "/b", ofSize(5<<10))
-			publish(f, publisher, "/b", ofSize(90))
-			publish(f, publisher, "/b", 3)
-			n.until(`"data":3`)
-			if n.comes != 1 || len(n.frames) != 4 || len(n.frames[2]) < 90<<10 {
-				t.Errorf("refused %d times, %d frames", n.comes, len(n.frames))
-			}
-			if dropped := f.drops(DropTooLarge); dropped != 2 {
-				t.Errorf("%v messages counted", dropped)
-			}
-			eventually(t, "a warning", func() bool { return logs.Len() > 0 })
-			fields := logs.All()[0].ContextMap()
-			if fields["channel"] != "/b" || fields["bytes"] != int64(len(`[{"channel":"/b","data":`)+4<<20+len(`""}]`)) {
-				t.Errorf("logged: %v", fields)
-			}
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		core, logs := observer.New(zapcore.WarnLevel)
+		f := start(t, func(c *Config) {
+			c.MaxMessageSize, c.WebSocketPermessageDeflate, c.Log = 8<<20, false, zap.New(core)
+			c.MaxQueueBytes = 64 << 20
 		})
-	}
+		n := &narrow{f: f, c: f.ws().shake("/b"), limit: 100 << 10}
+		publisher := f.connected()
+		publish(f, publisher, "/b", 1)
+		n.until(`"data":1`)
+		publish(f, publisher, "/b", ofSize(1<<10)) // more than the connection has room for
+		publish(f, publisher, "/b", 2)
+		n.until(`"data":2`)
+		if n.comes != 1 {
+			t.Errorf("refused %d times", n.comes)
+		}
+		publish(f, publisher, "/b", ofSize(2<<10))
+		publish(f, publisher, "/b", ofSize(90))
+		publish(f, publisher, "/b", 3)
+		n.until(`"data":3`)
+		if n.comes != 1 || len(n.frames) != 4 || len(n.frames[2]) < 90<<10 {
+			t.Errorf("refused %d times, %d frames", n.comes, len(n.frames))
+		}
+		if dropped := f.drops(DropTooLarge); dropped != 2 {
+			t.Errorf("%v messages counted", dropped)
+		}
+		eventually(t, "a warning", func() bool { return logs.Len() > 0 })
+		fields := logs.All()[0].ContextMap()
+		if fields["channel"] != "/b" || fields["bytes"] != int64(len(`[{"channel":"/b","data":`)+1<<20+len(`""}]`)) {
+			t.Errorf("logged: %v", fields)
+		}
+	})
 }
 
 // With the ack extension everything is sent again until it is acknowledged: what is
 // refused is found, one by one, and no other message is lost.
 func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
-	testenv.Heavy(t)
-	f := startTCP(t, func(c *Config) {
-		c.MaxMessageSize, c.WebSocketPermessageDeflate, c.MaxQueueBytes = 1<<20, false, 64<<20
-	})
-	c := f.ws()
-	c.say(`[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`)
-	c.id = clientID(t, c.hear())
-	c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
-	mustHold(t, c.hear(), `"successful":true`)
-	publisher := f.connected()
-	for i, kib := range []int{0, 200, 0, 300, 50, 150, 0} {
-		publish(f, publisher, "/b", fmt.Sprintf(`{"n":%d,"text":%s}`, i, ofSize(kib)))
-	}
-	n := &narrow{f: f, c: c, limit: 100 << 10, ack: "0"}
-	n.connect()
-	n.until(`"n":6`)
-	publish(f, publisher, "/b", `{"n":7}`)
-	n.until(`"n":7`)
-	order, last := "", ""
-	for _, frame := range n.frames {
-		if _, number, ok := strings.Cut(frame, `"n":`); ok && number[:1] != last {
-			last = number[:1]
-			order += last
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		f := start(t, func(c *Config) {
+			c.MaxMessageSize, c.WebSocketPermessageDeflate, c.MaxQueueBytes = 1<<20, false, 64<<20
+		})
+		c := f.ws()
+		c.say(`[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`)
+		c.id = clientID(t, c.hear())
+		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
+		mustHold(t, c.hear(), `"successful":true`)
+		publisher := f.connected()
+		for i, kib := range []int{0, 200, 0, 300, 50, 150, 0} {
+			publish(f, publisher, "/b", fmt.Sprintf(`{"n":%d,"text":%s}`, i, ofSize(kib)))
 		}
-	}
-	// Those before the first refusal were on their way with it, and come again.
-	order = strings.TrimPrefix(order, "0")
-	if order != "2467" && order != "02467" {
-		t.Errorf("got %s", order)
-	}
-	if dropped := f.drops(DropTooLarge); dropped != 3 {
-		t.Errorf("%v messages counted, refused %d times", dropped, n.comes)
-	}
+		n := &narrow{f: f, c: c, limit: 100 << 10, ack: "0"}
+		n.connect()
+		n.until(`"n":6`)
+		publish(f, publisher, "/b", `{"n":7}`)
+		n.until(`"n":7`)
+		order, last := "", ""
+		for _, frame := range n.frames {
+			if _, number, ok := strings.Cut(frame, `"n":`); ok && number[:1] != last {
+				last = number[:1]
+				order += last
+			}
+		}
+		// Those before the first refusal were on their way with it, and come again.
+		order = strings.TrimPrefix(order, "0")
+		if order != "2467" && order != "02467" {
+			t.Errorf("got %s", order)
+		}
+		if dropped := f.drops(DropTooLarge); dropped != 3 {
+			t.Errorf("%v messages counted, refused %d times", dropped, n.comes)
+		}
+	})
 }
 
 // Peers may send larger messages than clients, on each of their connections.
 func TestPeersMaySendMore(t *testing.T) {
-	testenv.Heavy(t)
-	f, cloud := startCloud(t, true)
-	list := `[{"channel":"/service/oort","clientId":"%","data":` + ofSize(1<<10) + `,"id":"7"}]`
-	c := f.ws()
-	c.say(peerHandshake)
-	c.id = clientID(t, c.hear())
-	c.say(list)
-	mustHold(t, c.hear(), `"id":"7"`, `"successful":true`)
-	again := f.ws()
-	again.id = c.id
-	again.say(connectBody)
-	again.say(list)
-	for !strings.Contains(again.hear(), `"id":"7"`) {
-	}
-	if len(cloud.take()) != 3 {
-		t.Error("the cloud did not get both")
-	}
-	client := f.ws().shake()
-	client.say(strings.ReplaceAll(list, "/service/oort", "/b"))
-	if code := client.closed(); code != int(wsframe.TooLarge) {
-		t.Errorf("a client's was closed with %d", code)
-	}
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		f, cloud := startCloud(t, nil)
+		list := `[{"channel":"/service/oort","clientId":"%","data":` + ofSize(1<<10) + `,"id":"7"}]`
+		c := f.ws()
+		c.say(peerHandshake)
+		c.id = clientID(t, c.hear())
+		c.say(list)
+		mustHold(t, c.hear(), `"id":"7"`, `"successful":true`)
+		again := f.ws()
+		again.id = c.id
+		again.say(connectBody)
+		again.say(list)
+		for !strings.Contains(again.hear(), `"id":"7"`) {
+		}
+		if len(cloud.take()) != 3 {
+			t.Error("the cloud did not get both")
+		}
+		client := f.ws().shake()
+		client.say(strings.ReplaceAll(list, "/service/oort", "/b"))
+		if code := client.closed(); code != int(wsframe.TooLarge) {
+			t.Errorf("a client's was closed with %d", code)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var classCases = map[string]bool{
@@ -33,35 +34,39 @@ func FuzzNamesClass(f *testing.F) {
 
 func TestBatchesOfALinkThatFailsOnClasses(t *testing.T) {
 	t.Parallel()
-	for answers, want := range map[string]string{
-		"++++":   "[1 2] [A] [3] [B] [4]",
-		"+-++-+": "[1 2] [A] [A] [3] [B] [B] [4]",
-		"--+-+":  "[1 2] [1 2] [1 2] [A] [A] [3]",
-		"+--+":   "[1 2] [A] [A] [3 4] []",
-	} {
-		f := start(t, func(*Config) {})
-		got := batchesOf(f, webSocket, answers, "1", "2", `{"class":["A"]}`, "3", `{"class":["B"]}`, "4")
-		if got != want {
-			t.Errorf("after %s: %s, want %s", answers, got, want)
+	testenv.Run(t, func(t *testing.T) {
+		for answers, want := range map[string]string{
+			"++++":   "[1 2] [A] [3] [B] [4]",
+			"+-++-+": "[1 2] [A] [A] [3] [B] [B] [4]",
+			"--+-+":  "[1 2] [1 2] [1 2] [A] [A] [3]",
+			"+--+":   "[1 2] [A] [A] [3 4] []",
+		} {
+			f := start(t, func(*Config) {})
+			got := batchesOf(f, webSocket, answers, "1", "2", `{"class":["A"]}`, "3", `{"class":["B"]}`, "4")
+			if got != want {
+				t.Errorf("after %s: %s, want %s", answers, got, want)
+			}
+			if dropped := f.drops(DropUnreadable); (dropped == 2) != (answers == "+--+") {
+				t.Errorf("after %s: %v dropped", answers, dropped)
+			}
 		}
-		if dropped := f.drops(DropUnreadable); (dropped == 2) != (answers == "+--+") {
-			t.Errorf("after %s: %v dropped", answers, dropped)
-		}
-	}
+	})
 }
 
 func TestBatchesOfALinkOverHTTP(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(*Config) {})
-	for answers, want := range map[string]string{
-		"+":        "[1 A 2 B C D] []",
-		"-+--+":    "[1 A 2 B C D] [1] [A 2 B C D] [A] [2 B D] []", // arrays still pass
-		"-+---+--": "[1 A 2 B C D] [1] [A 2 B C D] [A] [2 B D] [2] [B D] [B] []",
-	} {
-		mustBe(t, batchesOf(f, longPolling, answers, "1", `{"class":"A"}`, "2", `[["B"]]`, `{"class":"C"}`, `[["D"]]`), want)
-	}
-	room := strings.Repeat(" ", answerBytes/3)
-	mustBe(t, batchesOf(f, longPolling, "+", "1"+room, "2"+room, "3"+room), "[1 2] [3]")
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(*Config) {})
+		for answers, want := range map[string]string{
+			"+":        "[1 A 2 B C D] []",
+			"-+--+":    "[1 A 2 B C D] [1] [A 2 B C D] [A] [2 B D] []", // arrays still pass
+			"-+---+--": "[1 A 2 B C D] [1] [A 2 B C D] [A] [2 B D] [2] [B D] [B] []",
+		} {
+			mustBe(t, batchesOf(f, longPolling, answers, "1", `{"class":"A"}`, "2", `[["B"]]`, `{"class":"C"}`, `[["D"]]`), want)
+		}
+		room := strings.Repeat(" ", answerBytes/3)
+		mustBe(t, batchesOf(f, longPolling, "+", "1"+room, "2"+room, "3"+room), "[1 2] [3]")
+	})
 }
 
 // batchesOf returns the batches in which a link gets messages. In its answers, + acknowledges a batch and - does not.

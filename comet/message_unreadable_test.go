@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func (u *user) joinAsFaye(r *reader, socket bool, subscription string) *user {
@@ -42,7 +43,9 @@ func TestNameIsWithheldFromFayeAlone(t *testing.T) {
 }
 
 func TestRecordOfAnEarlierReleaseIsCleaned(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		var log store.Store
 		a := w.comet(func(c *comet.Config) { log = c.Store })
 		follower, plain := w.user().join(a, true, "/d/x"), w.plainUser().join(a, true, "/d/x")

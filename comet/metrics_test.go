@@ -9,28 +9,31 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	a := f.connected("/b")
-	f.connected("/b")
-	publish(f, a, "/b", 1)
-	f.post(a, `[{"channel":"/b/*","clientId":"%","data":1},{"channel":"/b","clientId":"x","data":1}]`)
-	f.held(a, connectBody)
-	f.waitHeld(a)
-	f.ws().shake()
-	f.request("PUT", "/cometd", "x")
-	registry := prometheus.NewPedanticRegistry()
-	if err := registry.Register(f.Collector()); err != nil {
-		t.Fatal(err)
-	}
-	untimed := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-		all, err := registry.Gather()
-		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return f.GetType() == dto.MetricType_HISTOGRAM }), err
-	})
-	err := testutil.GatherAndCompare(untimed, strings.NewReader(`
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		a := f.connected("/b")
+		f.connected("/b")
+		publish(f, a, "/b", 1)
+		f.post(a, `[{"channel":"/b/*","clientId":"%","data":1},{"channel":"/b","clientId":"x","data":1}]`)
+		f.held(a, connectBody)
+		f.waitHeld(a)
+		f.ws().shake()
+		f.request("PUT", "/cometd", "x")
+		registry := prometheus.NewPedanticRegistry()
+		if err := registry.Register(f.Collector()); err != nil {
+			t.Fatal(err)
+		}
+		untimed := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+			all, err := registry.Gather()
+			return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return f.GetType() == dto.MetricType_HISTOGRAM }), err
+		})
+		err := testutil.GatherAndCompare(untimed, strings.NewReader(`
 # HELP halley_comet_connects_total /meta/connect messages accepted.
 # TYPE halley_comet_connects_total counter
 halley_comet_connects_total 4
@@ -74,9 +77,10 @@ halley_comet_sessions_by_transport{transport="websocket"} 1
 # TYPE halley_comet_websockets gauge
 halley_comet_websockets 1
 `))
-	if err != nil {
-		t.Error(err)
-	}
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // docs/metrics.md names every metric and every reason.

@@ -15,21 +15,18 @@ import (
 // show only as a delay of milliseconds, so this looks at the worker.
 func TestPolicyFreesItsWorker(t *testing.T) {
 	t.Parallel()
-	s, err := New(testConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := newServer(t, nil)
 	conns, freed := make(chan *park.Conn, 1), make(chan bool, 1)
 	s.SetPolicy(strict{publish: func(*Session, string, *Message) Decision {
 		worker := reflect.ValueOf(<-conns).Elem().FieldByName("worker")
 		freed <- !worker.IsNil() && worker.Elem().FieldByName("blocked").Bool()
 		return Allow()
 	}})
-	own, dial := loopback(t)
+	own, dial := listen(t)
 	f := serve(t, s, own, dial)
 	id := f.handshake()
 
-	ln, dial := loopback(t)
+	ln, dial := listen(t)
 	server := &fasthttp.Server{Handler: func(ctx *fasthttp.RequestCtx) {
 		if ctx.QueryArgs().Has("publish") {
 			conns <- park.ConnOf(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // acceptor hands out the connections that it has accepted.
@@ -35,45 +36,44 @@ func TestPublishOfAResetConnection(t *testing.T) {
 		reset bool
 	}{{"reset", true}, {"closed", false}} {
 		t.Run(tc.name, func(t *testing.T) {
-			ln, err := net.Listen("tcp4", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			a := &acceptor{ln, make(chan net.Conn, 1)}
-			dial := func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
-			f := startOn(t, a, dial, nil, nil)
-			id := f.connected("/x")
-			came, goOn := make(chan struct{}), make(chan struct{})
-			f.AddSubscriptionListener(SubscriptionListener{Subscribed: func(*Session, string, *Message) { close(came); <-goOn }})
+			testenv.Run(t, func(t *testing.T) {
+				ln, dial := listen(t)
+				a := &acceptor{ln, make(chan net.Conn, 1)}
 
-			<-a.accepted
-			client, err := dial()
-			if err != nil {
-				t.Fatal(err)
-			}
-			server := receive(t, "the connection", a.accepted)
-			body := fmt.Sprintf(`[{"channel":"/meta/subscribe","subscription":"/y","clientId":%q},{"channel":"/x","data":1,"clientId":%[1]q}]`, id)
-			fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-			receive(t, "the subscribe", came)
-			if tc.reset {
-				client.(*net.TCPConn).SetLinger(0)
-			}
-			client.Close()
-			if tc.reset {
-				eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
-			}
-			close(goOn)
+				f := startOn(t, a, dial, nil)
+				id := f.connected("/x")
+				came, goOn := make(chan struct{}), make(chan struct{})
+				f.AddSubscriptionListener(SubscriptionListener{Subscribed: func(*Session, string, *Message) { close(came); <-goOn }})
 
-			eventually(t, "the end of the request", func() bool {
-				s := f.session(id)
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				return s.batches == 0
+				<-a.accepted
+				client, err := dial()
+				if err != nil {
+					t.Fatal(err)
+				}
+				server := receive(t, "the connection", a.accepted)
+				body := fmt.Sprintf(`[{"channel":"/meta/subscribe","subscription":"/y","clientId":%q},{"channel":"/x","data":1,"clientId":%[1]q}]`, id)
+				fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+				receive(t, "the subscribe", came)
+				if tc.reset {
+					client.(testenv.Conn).SetLinger(0)
+				}
+				client.Close()
+				if tc.reset {
+					eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
+				}
+				close(goOn)
+
+				eventually(t, "the end of the request", func() bool {
+					s := f.session(id)
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					return s.batches == 0
+				})
+				published, refused := testutil.ToFloat64(f.stats.publishes), counter(f.stats.errors, string(bayeux.ErrorCometLost))
+				if published+refused != 1 || (refused == 1) != tc.reset {
+					t.Errorf("%v published, %v refused", published, refused)
+				}
 			})
-			published, refused := testutil.ToFloat64(f.stats.publishes), counter(f.stats.errors, string(bayeux.ErrorCometLost))
-			if published+refused != 1 || (refused == 1) != tc.reset {
-				t.Errorf("%v published, %v refused", published, refused)
-			}
 		})
 	}
 }
@@ -84,46 +84,46 @@ func TestResetBetweenTwoPublishes(t *testing.T) {
 	const batch = `[{"channel":"/x","data":1,"clientId":%q},{"channel":"/x","data":2,"clientId":%[1]q}]`
 	for _, transport := range []string{"long-polling", "websocket"} {
 		t.Run(transport, func(t *testing.T) {
-			ln, err := net.Listen("tcp4", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			a, dialled := &acceptor{ln, make(chan net.Conn, 1)}, make(chan net.Conn, 1)
-			f := startOn(t, a, func() (net.Conn, error) {
-				conn, err := net.Dial("tcp4", ln.Addr().String())
-				dialled <- conn
-				return conn, err
-			}, nil, nil)
-			frozen, thaw := make(chan struct{}), make(chan struct{})
-			f.AddExtension(Extension{Incoming: func(m *Message) bool {
-				if m.Data == "2" {
-					close(frozen)
-					<-thaw
+			t.Parallel()
+			bothWays(t, func(t *testing.T) {
+				ln, dial := listen(t)
+				a, dialled := &acceptor{ln, make(chan net.Conn, 1)}, make(chan net.Conn, 1)
+				f := startOn(t, a, func() (net.Conn, error) {
+					conn, err := dial()
+					dialled <- conn
+					return conn, err
+				}, nil)
+				frozen, thaw := make(chan struct{}), make(chan struct{})
+				f.AddExtension(Extension{Incoming: func(m *Message) bool {
+					if m.Data == "2" {
+						close(frozen)
+						<-thaw
+					}
+					return true
+				}})
+				var client net.Conn
+				if transport == "websocket" {
+					c := f.ws().shake()
+					client = <-dialled
+					c.say(fmt.Sprintf(batch, c.id))
+				} else {
+					body := fmt.Sprintf(batch, f.handshake())
+					client = <-dialled
+					fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 				}
-				return true
-			}})
-			var client net.Conn
-			if transport == "websocket" {
-				c := f.ws().shake()
-				client = <-dialled
-				c.say(fmt.Sprintf(batch, c.id))
-			} else {
-				body := fmt.Sprintf(batch, f.handshake())
-				client = <-dialled
-				fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-			}
-			receive(t, "the second publish", frozen)
-			client.(*net.TCPConn).SetLinger(0)
-			client.Close()
-			server := <-a.accepted
-			eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
-			<-time.After(resetInterval)
-			close(thaw)
+				receive(t, "the second publish", frozen)
+				client.(testenv.Conn).SetLinger(0)
+				client.Close()
+				server := <-a.accepted
+				eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
+				time.Sleep(resetInterval)
+				close(thaw)
 
-			eventually(t, "its refusal", func() bool { return counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
-			if n := testutil.ToFloat64(f.stats.publishes); n != 1 {
-				t.Errorf("%v published", n)
-			}
+				eventually(t, "its refusal", func() bool { return counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
+				if n := testutil.ToFloat64(f.stats.publishes); n != 1 {
+					t.Errorf("%v published", n)
+				}
+			})
 		})
 	}
 }
@@ -131,30 +131,29 @@ func TestResetBetweenTwoPublishes(t *testing.T) {
 // The balancer may give a client up while the policy asks a slow backend.
 func TestResetWhileThePolicyDecides(t *testing.T) {
 	t.Parallel()
-	s, err := New(testConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	asked, decided := make(chan struct{}), make(chan struct{})
-	s.SetPolicy(strict{publish: func(*Session, string, *Message) Decision { close(asked); <-decided; return Allow() }})
-	ln, dial := loopback(t)
-	a := &acceptor{ln, make(chan net.Conn, 1)}
-	f := serve(t, s, a, dial)
-	body := fmt.Sprintf(`[{"channel":"/x","data":1,"clientId":%q}]`, f.handshake())
-	<-a.accepted
-	client, _ := f.raw()
-	server := receive(t, "the connection", a.accepted)
-	fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-	receive(t, "the question", asked)
-	client.(*net.TCPConn).SetLinger(0)
-	client.Close()
-	eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
-	<-time.After(resetInterval)
-	close(decided)
+	testenv.Run(t, func(t *testing.T) {
+		s := newServer(t, nil)
+		asked, decided := make(chan struct{}), make(chan struct{})
+		s.SetPolicy(strict{publish: func(*Session, string, *Message) Decision { close(asked); <-decided; return Allow() }})
+		ln, dial := listen(t)
+		a := &acceptor{ln, make(chan net.Conn, 1)}
+		f := serve(t, s, a, dial)
+		body := fmt.Sprintf(`[{"channel":"/x","data":1,"clientId":%q}]`, f.handshake())
+		<-a.accepted
+		client, _ := f.raw()
+		server := receive(t, "the connection", a.accepted)
+		fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+		receive(t, "the question", asked)
+		client.(testenv.Conn).SetLinger(0)
+		client.Close()
+		eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
+		time.Sleep(resetInterval)
+		close(decided)
 
-	published := func() float64 { return testutil.ToFloat64(f.stats.publishes) }
-	eventually(t, "its end", func() bool { return published()+counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
-	if published() != 0 {
-		t.Error("it was published")
-	}
+		published := func() float64 { return testutil.ToFloat64(f.stats.publishes) }
+		eventually(t, "its end", func() bool { return published()+counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
+		if published() != 0 {
+			t.Error("it was published")
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"bufio"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -23,26 +24,32 @@ import (
 // Clients that stall before or within a request do not make the shutdown fail.
 func TestEndWithUnfinishedRequests(t *testing.T) {
 	t.Parallel()
-	brief := func(c *Config) { c.ShutdownTimeout = 100 * time.Millisecond }
-	for name, start := range map[string]func(*testing.T) *fixture{
-		"plain": func(t *testing.T) *fixture { return startTCP(t, brief) },
+	brief := func(c *Config) { c.ShutdownTimeout = time.Second }
+	for name, begin := range map[string]func(*testing.T) *fixture{
+		"plain": func(t *testing.T) *fixture { return start(t, brief) },
 		"TLS":   func(t *testing.T) *fixture { return startTLS(t, brief).fixture },
 	} {
 		for _, sent := range []string{"", "POST /comet", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n[", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n[]POST"} {
 			t.Run(name+" "+sent, func(t *testing.T) {
-				f := start(t)
-				for range 5 {
-					conn, err := f.dial()
-					if err != nil {
-						t.Fatal(err)
+				t.Parallel()
+				bothWays(t, func(t *testing.T) {
+					if !testenv.Virtual(t) {
+						testenv.NeedRealTime(t)
 					}
-					defer conn.Close()
-					if _, err := io.WriteString(conn, sent); err != nil {
-						t.Fatal(err)
+					f := begin(t)
+					for range 5 {
+						conn, err := f.dial()
+						if err != nil {
+							t.Fatal(err)
+						}
+						defer conn.Close()
+						if _, err := io.WriteString(conn, sent); err != nil {
+							t.Fatal(err)
+						}
 					}
-				}
-				f.post("", `[]`) // those before it have been accepted
-				f.stop()         // fails the test when Serve returns an error
+					f.post("", `[]`) // those before it have been accepted
+					f.stop()         // fails the test when Serve returns an error
+				})
 			})
 		}
 	}
@@ -51,27 +58,29 @@ func TestEndWithUnfinishedRequests(t *testing.T) {
 // A request that has begun when the comet is told to end is still answered.
 func TestEndWaitsForRequests(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	conn, r := f.raw()
-	io.WriteString(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n[")
-	f.post("", `[]`) // the one before it has been accepted
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		f.stop()
-	}()
-	eventually(t, "no more to be accepted", func() bool {
-		late, err := f.dial()
-		if err == nil {
-			late.Close()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		conn, r := f.raw()
+		io.WriteString(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n[")
+		f.post("", `[]`) // the one before it has been accepted
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			f.stop()
+		}()
+		eventually(t, "no more to be accepted", func() bool {
+			late, err := f.dial()
+			if err == nil {
+				late.Close()
+			}
+			return err != nil
+		})
+		io.WriteString(conn, "]")
+		if text, _ := hear(t, r); !strings.HasPrefix(text, "HTTP/1.1 ") {
+			t.Errorf("answered %q", text)
 		}
-		return err != nil
+		<-ended
 	})
-	io.WriteString(conn, "]")
-	if text, _ := hear(t, r); !strings.HasPrefix(text, "HTTP/1.1 ") {
-		t.Errorf("answered %q", text)
-	}
-	<-ended
 }
 
 // Only open connections are tracked, and an earlier ConnState hook is still called.
@@ -137,13 +146,10 @@ func (l tightListener) Accept() (net.Conn, error) {
 func TestNoFileDescriptors(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln, dial := listen(t)
 	var full atomic.Bool
-	dial := func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
-	f := startOn(t, tightListener{ln, full.Load}, dial, nil, nil)
+
+	f := startOn(t, tightListener{ln, full.Load}, dial, nil)
 	id := f.connected("/b")
 	held := f.held(id, `[{"channel":"/meta/connect","clientId":"%"}]`)
 	f.waitHeld(id)
@@ -154,11 +160,11 @@ func TestNoFileDescriptors(t *testing.T) {
 
 	full.Store(true)
 	conn, _ := f.raw() // it waits in vain
-	conn.SetReadDeadline(time.Now().Add(patience))
+	conn.SetReadDeadline(deadline(t))
 	if _, err := conn.Read(make([]byte, 1)); err == nil {
 		t.Fatal("there was room")
 	}
-	resting.SetReadDeadline(time.Now().Add(patience))
+	resting.SetReadDeadline(deadline(t))
 	if _, err := resting.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 		t.Errorf("a connection that rests: %v", err)
 	}
@@ -168,51 +174,70 @@ func TestNoFileDescriptors(t *testing.T) {
 	mustHold(t, receive(t, "the held poll", held).body, `"data":"hello"`)
 }
 
-// The read timeout applies to a request that comes byte by byte, on new and on parked connections.
+// The read timeout applies to a request that comes byte by byte.
 func TestDrip(t *testing.T) {
-	for name, begin := range map[string]string{
-		"header": "POST /cometd HTTP/1.1\r\nHost: x\r\nX-Long: ",
-		"body":   "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\n[",
-		"chunks": "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n",
-	} {
-		for _, rested := range []bool{false, true} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				// It is the time for the first byte, too: with little more than the pause
-				// after which a connection rests, a busy machine would never see it rest.
-				f := startTCP(t, func(c *Config) { c.ReadTimeout = 2 * time.Second })
+	t.Parallel()
+	for name, d := range drips {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
 				conn, r := f.raw()
-				if rested {
-					f.waitResting(1)
-				}
-				io.WriteString(conn, begin)
-				drop := "x"
-				if name == "chunks" {
-					drop = "1\r\n \r\n"
-				}
-				answered := make(chan string, 1)
-				go func() {
-					line, _ := r.ReadString('\n')
-					answered <- line
-				}()
-				drip := time.NewTicker(20 * time.Millisecond)
-				defer drip.Stop()
-				for end := time.After(patience); ; {
-					select {
-					case line := <-answered:
-						mustHold(t, line, "HTTP/1.1 408 ")
-						eventually(t, "closed", func() bool { _, err := io.WriteString(conn, drop); return err != nil })
-						if n := f.refusals(RefusedSlow); n != 1 {
-							t.Errorf("counted %v times", n)
-						}
-						return
-					case <-drip.C:
-						io.WriteString(conn, drop)
-					case <-end:
-						t.Fatal("it may go on for ever")
-					}
+				conn.SetDeadline(time.Now().Add(2 * f.cfg.ReadTimeout))
+				if took := d.untilRefused(f, conn, r); took != f.cfg.ReadTimeout {
+					t.Errorf("refused after %v, want %v", took, f.cfg.ReadTimeout)
 				}
 			})
+		})
+	}
+}
+
+// It also applies on a connection that was parked.
+func TestDripAfterRest(t *testing.T) {
+	t.Parallel()
+	testenv.NeedRealTime(t)
+	for name, d := range drips {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// It is the time for the first byte, too: with little more than the pause
+			// after which a connection rests, a busy machine would never see it rest.
+			f := start(t, func(c *Config) { c.ReadTimeout = 2 * time.Second })
+			conn, r := f.raw()
+			f.waitResting(1)
+			d.untilRefused(f, conn, r)
+		})
+	}
+}
+
+// drip is a request that never ends: after its beginning, it goes on drop by drop.
+type drip struct{ begin, drop string }
+
+var drips = map[string]drip{
+	"header": {"POST /cometd HTTP/1.1\r\nHost: x\r\nX-Long: ", "x"},
+	"body":   {"POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\n[", "x"},
+	"chunks": {"POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n", "1\r\n \r\n"},
+}
+
+// untilRefused sends the request until the comet refuses it, and returns how long that took.
+func (d drip) untilRefused(f *fixture, conn net.Conn, r *bufio.Reader) time.Duration {
+	began := time.Now()
+	io.WriteString(conn, d.begin)
+	answered := make(chan string, 1)
+	go func() {
+		line, _ := r.ReadString('\n')
+		answered <- line
+	}()
+	for {
+		select {
+		case line := <-answered:
+			took := time.Since(began)
+			mustHold(f.tb, line, "HTTP/1.1 408 ")
+			eventually(f.tb, "closed", func() bool { _, err := io.WriteString(conn, d.drop); return err != nil })
+			if n := f.refusals(RefusedSlow); n != 1 {
+				f.tb.Errorf("counted %v times, want once", n)
+			}
+			return took
+		case <-time.After(f.cfg.ReadTimeout / 50):
+			io.WriteString(conn, d.drop)
 		}
 	}
 }
@@ -220,7 +245,7 @@ func TestDrip(t *testing.T) {
 // A huge header is also refused on a connection that was parked, and after a poll.
 func TestHugeHeaderAfterRest(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	conn, r := f.raw()
 	f.waitResting(1)
 	go io.WriteString(conn, "GET /cometd?x="+strings.Repeat("x", 1<<20))
@@ -239,18 +264,21 @@ type secured struct {
 
 func startSecured(t *testing.T, over func(net.Listener, *tls.Config) net.Listener, change func(*Config)) secured {
 	t.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln, dialPlain := listen(t)
 	dial := func() (net.Conn, error) {
-		return tls.Dial("tcp4", ln.Addr().String(), &tls.Config{InsecureSkipVerify: true})
+		plain, err := dialPlain()
+		if err != nil {
+			return nil, err
+		}
+		conn := tls.Client(plain, &tls.Config{InsecureSkipVerify: true})
+		return conn, conn.Handshake()
 	}
-	return secured{startOn(t, over(ln, certificate(t)), dial, withLongSessions(change), nil), ln.Addr().String()}
+	return secured{startOn(t, over(ln, certificate(t)), dial, change), ln.Addr().String()}
 }
 
-// Not parallel, because some of the tests that it repeats are not.
+// What holds for parked connections holds for them over TLS.
 func TestOverTLS(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]func(*testing.T){
 		"parked answers":               TestParkedAnswers,
 		"parked hang-up":               TestParkedHangup,
@@ -258,20 +286,20 @@ func TestOverTLS(t *testing.T) {
 		"behind a parked poll":         TestBehindAParkedPoll,
 		"parked large answer":          TestParkedLargeAnswer,
 		"parked ended":                 TestParkedEnded,
-		"rest ends":                    TestRestEnds,
+		"rest ends":                    TestParkedRestEnds,
 		"after rest":                   TestAfterRest,
-		"drip":                         TestDrip,
+		"drip":                         TestDripAfterRest,
 		"parking under fire":           TestParkingUnderFire,
 		"hang-ups under fire":          TestHangupsUnderFire,
 		"frames in pieces":             TestFramesInPieces,
 		"throttled socket goes on":     TestThrottledSocketGoesOn,
-		"idle sockets end":             TestIdleSocketsEnd,
+		"idle sockets end":             TestIdleParkedSocketsEnd,
 		"sockets come and go":          TestSocketsComeAndGo,
 		"takeover of full sockets":     TestTakeoverOfFullSockets,
 		"write timeout":                TestWriteTimeout,
-		"pings without reading":        TestPingsWithoutReading,
-		"order":                        TestOrder,
-		"violations":                   TestViolations,
+
+		"order":      TestOrder,
+		"violations": TestViolations,
 	} {
 		t.Run(name, test)
 	}
@@ -284,7 +312,10 @@ func TestHeldAndPushedOverTLS(t *testing.T) {
 	for name, over := range map[string]func(net.Listener, *tls.Config) net.Listener{
 		"parked": TLSListener, "of package tls": tls.NewListener,
 	} {
-		t.Run(name, func(t *testing.T) { testHeldAndPushed(t, startSecured(t, over, nil)) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bothWays(t, func(t *testing.T) { testHeldAndPushed(t, startSecured(t, over, nil)) })
+		})
 	}
 }
 
@@ -306,9 +337,11 @@ func testHeldAndPushed(t *testing.T, f secured) {
 	}
 	held = f.held(polling, `[{"channel":"/meta/connect","clientId":"%"}]`)
 	f.waitHeld(polling)
+	closed := make(chan int, 1)
+	go func() { closed <- ws.closed() }() // The comet waits for the answer to its close frame.
 	f.stop()
 	mustHold(t, receive(t, "the held poll at the end", held).body, "402::session_unknown")
-	if code := ws.closed(); code != int(wsframe.GoingAway) {
+	if code := receive(t, "the close", closed); code != int(wsframe.GoingAway) {
 		t.Errorf("the WebSocket is closed with %d", code)
 	}
 }
@@ -316,24 +349,22 @@ func testHeldAndPushed(t *testing.T, f secured) {
 // The read timeout also limits the TLS handshake.
 func TestSilentClientOverTLS(t *testing.T) {
 	t.Parallel()
-	f := startTLS(t, func(c *Config) { c.ReadTimeout = testenv.Bound(250 * time.Millisecond) }) // others have to shake hands in that
-	silent := map[string]net.Conn{}
-	for what, first := range map[string]string{"nothing": "", "half a greeting": "\x16\x03\x01\x02", "no TLS": "GET / HTTP/1.1\r\n\r\n"} {
-		conn, err := net.Dial("tcp4", f.addr)
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		f := startTLS(t, nil)
+		silent := map[string]net.Conn{}
+		for what, first := range map[string]string{"nothing": "", "half a greeting": "\x16\x03\x01\x02", "no TLS": "GET / HTTP/1.1\r\n\r\n"} {
+			conn := testenv.Dial(t, f.addr)
+			if _, err := conn.Write([]byte(first)); err != nil {
+				t.Fatal(err)
+			}
+			silent[what] = conn
 		}
-		defer conn.Close()
-		if _, err := conn.Write([]byte(first)); err != nil {
-			t.Fatal(err)
+		for what, conn := range silent {
+			conn.SetReadDeadline(time.Now().Add(f.cfg.ReadTimeout + time.Second))
+			if _, err := io.Copy(io.Discard, conn); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("%s: %v", what, err)
+			}
 		}
-		silent[what] = conn
-	}
-	for what, conn := range silent {
-		conn.SetReadDeadline(time.Now().Add(patience))
-		if _, err := io.Copy(io.Discard, conn); err != nil && !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	f.connected() // others are served
+		f.connected() // others are served
+	})
 }

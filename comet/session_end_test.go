@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // x0 is a reply, for what needs one.
@@ -55,7 +56,8 @@ func TestExpiry(t *testing.T) {
 		}, 10 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *Server) {
+			testenv.Run(t, func(t *testing.T) {
+				s := startSweeper(t, nil)
 				session := shake(t, s)
 				s.channels.subscribe(session, false, "/b")
 				c.do(t, s, session)
@@ -82,7 +84,8 @@ func TestExpiry(t *testing.T) {
 
 // While its connect is held a session does not expire, however long that is.
 func TestHeldSessionDoesNotExpire(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		say(t, s, session, `[{"channel":"/meta/connect"}]`)
 		h, _ := newPoll()
@@ -98,7 +101,8 @@ func TestHeldSessionDoesNotExpire(t *testing.T) {
 
 // What waits for a session that expires is counted.
 func TestExpiredMessagesAreCounted(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		session := shake(t, s)
 		s.channels.subscribe(session, false, "/b")
 		say(t, s, session, `[{"channel":"/b","data":1},{"channel":"/b","data":2}]`)
@@ -133,83 +137,87 @@ func TestTimeoutOfTheClientIsCapped(t *testing.T) {
 // held or by the next one, over each transport.
 func TestExpire(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	causes := make(chan Cause, 8)
-	f.AddSessionListener(SessionListener{Removed: func(_ *Session, why Cause) { causes <- why }})
-	const told = `"successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake"`
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		causes := make(chan Cause, 8)
+		f.AddSessionListener(SessionListener{Removed: func(_ *Session, why Cause) { causes <- why }})
+		const told = `"successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake"`
 
-	id := f.connected("/a")
-	held := f.held(id, `[{"channel":"/meta/connect","clientId":"%"}]`)
-	f.waitHeld(id)
-	holding := f.Session(id)
-	holding.Expire()
-	mustHold(t, receive(t, "the held connect", held).body, told)
-	holding.Expire() // of an ended session: nothing
+		id := f.connected("/a")
+		held := f.held(id, `[{"channel":"/meta/connect","clientId":"%"}]`)
+		f.waitHeld(id)
+		holding := f.Session(id)
+		holding.Expire()
+		mustHold(t, receive(t, "the held connect", held).body, told)
+		holding.Expire() // of an ended session: nothing
 
-	id = f.connected("/a")
-	f.post(f.handshake(), `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"},{"channel":"/a","clientId":"%","data":1}]`)
-	f.Session(id).Expire()
-	mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), told)
+		id = f.connected("/a")
+		f.post(f.handshake(), `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"},{"channel":"/a","clientId":"%","data":1}]`)
+		f.Session(id).Expire()
+		mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), told)
 
-	ws := f.ws()
-	ws.say(`[{"channel":"/meta/handshake"}]`)
-	ws.id = clientID(t, ws.hear())
-	ws.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
-	ws.hear()
-	ws.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
-	f.waitHeld(ws.id)
-	f.Session(ws.id).Expire()
-	mustHold(t, ws.hear(), told)
-	ws.say(`[{"channel":"/meta/handshake"}]`) // the socket is good for the next session
-	if text := ws.hear(); !strings.Contains(text, `"successful":true`) {
-		t.Errorf("handshake afterwards: %s", text)
-	}
-
-	for range 3 {
-		if why := receive(t, "the listener", causes); why != CauseExpired {
-			t.Errorf("ended by %s", why)
+		ws := f.ws()
+		ws.say(`[{"channel":"/meta/handshake"}]`)
+		ws.id = clientID(t, ws.hear())
+		ws.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
+		ws.hear()
+		ws.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
+		f.waitHeld(ws.id)
+		f.Session(ws.id).Expire()
+		mustHold(t, ws.hear(), told)
+		ws.say(`[{"channel":"/meta/handshake"}]`) // the socket is good for the next session
+		if text := ws.hear(); !strings.Contains(text, `"successful":true`) {
+			t.Errorf("handshake afterwards: %s", text)
 		}
-	}
-	if n := f.drops(DropServer); n != 1 {
-		t.Errorf("%v messages are counted as lost", n)
-	}
-	if n := counter(f.stats.cuts, string(DropServer)); n != 3 {
-		t.Errorf("%v sessions are counted", n)
-	}
-	if len(causes) > 0 {
-		t.Errorf("told once more: %s", <-causes)
-	}
+
+		for range 3 {
+			if why := receive(t, "the listener", causes); why != CauseExpired {
+				t.Errorf("ended by %s", why)
+			}
+		}
+		if n := f.drops(DropServer); n != 1 {
+			t.Errorf("%v messages are counted as lost", n)
+		}
+		if n := counter(f.stats.cuts, string(DropServer)); n != 3 {
+			t.Errorf("%v sessions are counted", n)
+		}
+		if len(causes) > 0 {
+			t.Errorf("told once more: %s", <-causes)
+		}
+	})
 }
 
 // When the server ends a session, messages that no answer can carry are counted as dropped.
 func TestDisconnectedWithMessages(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	publisher := f.connected()
-	away := f.connected("/a")
-	publish(f, publisher, "/a", 1)
-	publish(f, publisher, "/a", 2)
-	f.Session(away).Disconnect()
-	if n := f.drops(DropServer); n != 2 || f.cutsBy(DropServer) != 1 {
-		t.Errorf("%v drops", n)
-	}
-	mustHold(t, f.post(away, connectBody), "402::session_unknown")
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		publisher := f.connected()
+		away := f.connected("/a")
+		publish(f, publisher, "/a", 1)
+		publish(f, publisher, "/a", 2)
+		f.Session(away).Disconnect()
+		if n := f.drops(DropServer); n != 2 || f.cutsBy(DropServer) != 1 {
+			t.Errorf("%v drops", n)
+		}
+		mustHold(t, f.post(away, connectBody), "402::session_unknown")
 
-	holding := f.connected("/b")
-	poll := f.held(holding, connectBody)
-	f.waitHeld(holding)
-	f.Session(holding).Batch(func() { // which keeps the connect asleep
-		publish(f, publisher, "/b", 3)
-		f.Session(holding).Disconnect()
+		holding := f.connected("/b")
+		poll := f.held(holding, connectBody)
+		f.waitHeld(holding)
+		f.Session(holding).Batch(func() { // which keeps the connect asleep
+			publish(f, publisher, "/b", 3)
+			f.Session(holding).Disconnect()
+		})
+		mustHold(t, receive(t, "the last answer", poll).body, `"data":3`, `/meta/disconnect`, `"reconnect":"none"`)
+
+		peer := f.newSession("p", true)
+		peer.acceptHandshake(longPolling)
+		f.sessions.add(peer)
+		peer.enqueue(&outgoing{json: []byte("{}")})
+		f.DropSession("p")
+		if n := f.drops(DropServer); n != 2 || f.drops(DropReplaced) != 1 || f.cutsBy(DropReplaced) != 1 || f.cutsBy(DropServer) != 2 {
+			t.Errorf("%v drops, %v of peers", n, f.drops(DropReplaced))
+		}
 	})
-	mustHold(t, receive(t, "the last answer", poll).body, `"data":3`, `/meta/disconnect`, `"reconnect":"none"`)
-
-	peer := f.newSession("p", true)
-	peer.acceptHandshake(longPolling)
-	f.sessions.add(peer)
-	peer.enqueue(&outgoing{json: []byte("{}")})
-	f.DropSession("p")
-	if n := f.drops(DropServer); n != 2 || f.drops(DropReplaced) != 1 || f.cutsBy(DropReplaced) != 1 || f.cutsBy(DropServer) != 2 {
-		t.Errorf("%v drops, %v of peers", n, f.drops(DropReplaced))
-	}
 }

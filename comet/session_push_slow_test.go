@@ -10,11 +10,14 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A client on a slow network acknowledges all the time, but only what it got long ago.
 func TestDrainWaitsForASlowCountingClient(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		u := w.countingUser(r, true, "/plain")
 		w.pass(3 * time.Second)
@@ -60,7 +63,9 @@ func TestDrainWaitsForASlowCountingClient(t *testing.T) {
 
 // The notice waits for the next connect, and by then the client has subscribed again.
 func TestCountingClientGetsNoOutdatedRevocation(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		u := w.countingUser(r, false, "/plain")
 		want := r.publish("/plain", 1) // answers the poll

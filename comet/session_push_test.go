@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // countingUser returns a client that acknowledges by count, and has subscribed.
@@ -40,7 +41,9 @@ func (u *user) wasToldToHandshake() bool {
 func (r *reader) queued() int { return int(r.count("queue_messages")) }
 
 func TestPushIsNegotiated(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		for _, c := range []struct {
 			name      string
 			change    func(*comet.Config)
@@ -66,7 +69,9 @@ func TestPushIsNegotiated(t *testing.T) {
 func TestPushNeedsFewAcknowledgements(t *testing.T) {
 	for _, channel := range []string{"/plain", "/d/a"} {
 		t.Run(channel, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				r := w.comet(func(c *comet.Config) { c.MaxQueue = 500 })
 				u := w.countingUser(r, true, channel)
 				before := u.connectReplies()
@@ -91,7 +96,9 @@ func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
 		"for the comet's limit":   func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = 4<<20, 4<<20 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				r := w.comet(change)
 				for range 40 {
 					w.countingUser(r, true, "/plain")
@@ -115,7 +122,9 @@ func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
 
 // Sessions that hold next to nothing are not asked for acknowledgements, however much the others hold.
 func TestPushStaysCheapBesideALongQueue(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = 100_000, 100_000 })
 		absent, u := w.countingUser(r, true), w.countingUser(r, true, "/plain")
 		absent.leave()
@@ -129,7 +138,9 @@ func TestPushStaysCheapBesideALongQueue(t *testing.T) {
 
 // The count in a connect is already old when it arrives, so the next acknowledgement can be due at once.
 func TestPushAsksAgainAfterAnOldCount(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet(func(c *comet.Config) { c.MaxQueue = 500 })
 		w.countingUser(r, true, "/plain")
 		r.publish("/plain", 101)
@@ -140,7 +151,9 @@ func TestPushAsksAgainAfterAnOldCount(t *testing.T) {
 }
 
 func TestPushGoesOnIfTheProgramWantsConnectsToDeliver(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		u := w.countingUser(r, true, "/plain")
 		r.Session(u.id).SetMetaConnectDeliverOnly(true)
@@ -152,7 +165,9 @@ func TestPushGoesOnIfTheProgramWantsConnectsToDeliver(t *testing.T) {
 }
 
 func TestPushJoinsMessagesInFrames(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet(func(c *comet.Config) { c.WebSocketMessagesPerFrame = 3 })
 		u := w.countingUser(r, true, "/plain")
 		u.leave()
@@ -167,7 +182,9 @@ func TestPushJoinsMessagesInFrames(t *testing.T) {
 }
 
 func TestPushSendsLazyMessagesWithTheNextUrgentOne(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet(func(c *comet.Config) { c.LazyChannels = []string{"/lazy"} })
 		u := w.countingUser(r, true, "/lazy", "/plain")
 		want := r.publish("/lazy", 2)
@@ -197,7 +214,9 @@ func TestCountingResumesExactly(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
 				random := rand.New(rand.NewPCG(seed, 0))
 				r := w.comet(func(c *comet.Config) {
 					c.MaxQueue, c.WebSocketMessagesPerFrame = 400, 1+random.IntN(3)
@@ -230,7 +249,9 @@ func TestCountingResumesExactly(t *testing.T) {
 
 // A connect that was stuck in the network arrives after its client has gone on, and names an old count.
 func TestDelayedConnectDuplicatesNothing(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		u := w.countingUser(r, true, "/plain")
 		want := r.publish("/plain", 5)
@@ -269,7 +290,9 @@ func TestMessagesThatLookLikeRepliesAreCounted(t *testing.T) {
 }
 
 func TestOnlyMessagesThatLookLikeRepliesAreMarked(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		_, err := r.HandleCall("answer", func(context.Context, *comet.Message) (any, error) { return -1, nil })
 		w.must(err)
@@ -311,7 +334,9 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 		return u, sent
 	}
 	t.Run("keeps a session that reads", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			u, sent := burst(w, func(*comet.Config) {})
 			w.settle()
 			u.reconnect(true)
@@ -321,7 +346,9 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 		})
 	})
 	t.Run("ends a session that would resume with a hole", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			u, _ := burst(w, func(*comet.Config) {})
 			u.reconnect(false)
 			w.settle()
@@ -330,7 +357,9 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 		})
 	})
 	t.Run("ends a session without a connection, rather than drop a message", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			u, _ := burst(w, func(c *comet.Config) { c.FullQueue = comet.FullQueueDrop })
 			u.leave()
 			u.at.publish("/plain", 20)
@@ -339,7 +368,9 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 		})
 	})
 	t.Run("keeps what a new socket has yet to ask for", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			u, _ := burst(w, func(*comet.Config) {})
 			u.dial(true)
 			u.subscribe("/other")
@@ -365,7 +396,9 @@ func TestBurstBeyondTheByteLimit(t *testing.T) {
 		}
 	}
 	t.Run("keeps a session that reads", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = limit })
 			u := w.countingUser(r, true, "/plain")
 			burst(w, r)
@@ -374,7 +407,9 @@ func TestBurstBeyondTheByteLimit(t *testing.T) {
 		})
 	})
 	t.Run("ends a session that does not read", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = limit })
 			u := w.countingUser(r, true, "/plain")
 			u.leave()
@@ -387,7 +422,9 @@ func TestBurstBeyondTheByteLimit(t *testing.T) {
 }
 
 func TestBurstBeyondTheTotalLimitKeepsSessionsThatRead(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		const total = 256 << 10
 		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = total, total })
 		users := []*user{w.countingUser(r, true, "/plain"), w.countingUser(r, true, "/plain"), w.countingUser(r, true, "/plain")}
@@ -409,7 +446,9 @@ func TestBurstBeyondTheTotalLimitKeepsSessionsThatRead(t *testing.T) {
 
 // Catching up waits for acknowledgements, and must not wait for the heartbeat that would bring one.
 func TestCountingClientCatchesUpWithoutDelay(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet()
 		want := r.publish("/d/a", 900)
 		u := w.countingUser(r, true, "/plain")
@@ -428,7 +467,9 @@ func TestCountingClientCatchesUpWithoutDelay(t *testing.T) {
 
 // A durable message that is larger than the window waits for an empty queue, and then for the store's next check.
 func TestCountingClientGetsALargeDurableMessageBeforeTheHeartbeat(t *testing.T) {
-	inWorld(t, func(w *world) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
 		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = 100_000 })
 		u := w.countingUser(r, true, "/d/a")
 		r.publish("/d/a", 1)
@@ -498,7 +539,9 @@ func TestDrainOfACountingClient(t *testing.T) {
 		})
 	})
 	t.Run("does not trust a new socket for an acknowledgement on the old one", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			r := w.comet()
 			u := w.countingUser(r, true, "/plain")
 			w.pass(3 * time.Second)
@@ -516,7 +559,9 @@ func TestDrainOfACountingClient(t *testing.T) {
 		})
 	})
 	t.Run("does not wait for a pause in the traffic", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
 			r := w.comet()
 			u := w.countingUser(r, true, "/plain")
 			w.pass(3 * time.Second)

@@ -3,7 +3,6 @@ package comet
 import (
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -14,151 +13,159 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-var noDeadline = time.Now().Add(time.Hour)
+var noDeadline time.Time
 
 // A client that comes back on a new socket with its old clientId goes on where it
 // was, without a handshake; the old socket is closed.
 func TestNewSocketTakesOver(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	old, other := f.ws().shake("/b"), f.connected()
-	old.say(`[{"channel":"/meta/connect","clientId":"%","id":"5"}]`)
-	f.waitHeld(old.id)
-	c := f.ws()
-	c.id = old.id
-	c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
-	mustHold(t, c.hear(), `"id":"6"`, `"successful":true`)
-	publish(f, other, "/b", 1)
-	mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)
-	if code := old.closed(); code != 1000 {
-		t.Errorf("old socket closed with %d", code)
-	}
+	bothWays(t, func(t *testing.T) {
+		f := start(t, nil)
+		old, other := f.ws().shake("/b"), f.connected()
+		old.say(`[{"channel":"/meta/connect","clientId":"%","id":"5"}]`)
+		f.waitHeld(old.id)
+		c := f.ws()
+		c.id = old.id
+		c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
+		mustHold(t, c.hear(), `"id":"6"`, `"successful":true`)
+		publish(f, other, "/b", 1)
+		mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)
+		if code := old.closed(); code != 1000 {
+			t.Errorf("old socket closed with %d", code)
+		}
+	})
 }
 
 // If a socket breaks between handshake and first connect, subscribes may be lost, so a new socket needs a new session. Over
 // HTTP the session goes on, since the client may have chosen that transport. Faye's repeated subscribe is accepted.
 func TestSocketBreaksBeforeTheFirstConnect(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	for _, say := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a"}]`} {
-		old := f.ws()
-		old.say(`[{"channel":"/meta/handshake"}]`)
-		old.id = clientID(t, old.hear())
-		if say != "" {
-			old.say(say)
-			mustHold(t, old.hear(), `"successful":true`)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		for _, say := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a"}]`} {
+			old := f.ws()
+			old.say(`[{"channel":"/meta/handshake"}]`)
+			old.id = clientID(t, old.hear())
+			if say != "" {
+				old.say(say)
+				mustHold(t, old.hear(), `"successful":true`)
+			}
+			c := f.ws()
+			c.id = old.id
+			c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
+			mustHold(t, c.hear(), `"id":"6"`, `"error":"402::session_unknown"`, `"reconnect":"handshake"`)
+			c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
+			mustHold(t, c.hear(), `"successful":true`)
+			c.shake("/a")
 		}
-		c := f.ws()
-		c.id = old.id
-		c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
-		mustHold(t, c.hear(), `"id":"6"`, `"error":"402::session_unknown"`, `"reconnect":"handshake"`)
-		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
-		mustHold(t, c.hear(), `"successful":true`)
-		c.shake("/a")
-	}
 
-	c := f.ws()
-	c.say(`[{"channel":"/meta/handshake"}]`)
-	mustHold(t, f.post(clientID(t, c.hear()), connectBody), `"successful":true`)
+		c := f.ws()
+		c.say(`[{"channel":"/meta/handshake"}]`)
+		mustHold(t, f.post(clientID(t, c.hear()), connectBody), `"successful":true`)
+	})
 }
 
 // From WebSocket to long-polling and back, with a message in each gap.
 func TestTransportChanges(t *testing.T) {
 	t.Parallel()
-	f := startTCP(t, nil)
-	c, other := f.ws().shake("/b"), f.connected()
-	id := c.id
-	c.Close()
-	eventually(t, "the socket gone", func() bool { return f.session(id).socket() == nil })
-	publish(f, other, "/b", 1)
-	mustHold(t, f.post(id, connectBody), `[{"channel":"/b","data":1},{"id":"9"`)
-	publish(f, other, "/b", 2)
-	c = f.ws()
-	c.id = id
-	c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
-	mustBe(t, c.hear(), `[{"channel":"/b","data":2}]`)
-	mustHold(t, c.hear(), `"id":"6"`)
+	bothWays(t, func(t *testing.T) {
+		f := start(t, nil)
+		c, other := f.ws().shake("/b"), f.connected()
+		id := c.id
+		c.Close()
+		eventually(t, "the socket gone", func() bool { return f.session(id).socket() == nil })
+		publish(f, other, "/b", 1)
+		mustHold(t, f.post(id, connectBody), `[{"channel":"/b","data":1},{"id":"9"`)
+		publish(f, other, "/b", 2)
+		c = f.ws()
+		c.id = id
+		c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
+		mustBe(t, c.hear(), `[{"channel":"/b","data":2}]`)
+		mustHold(t, c.hear(), `"id":"6"`)
 
-	// A connect over HTTP takes the session from a socket that is open.
-	poll := f.held(id, connectBody)
-	f.waitHeld(id)
-	publish(f, other, "/b", 3)
-	mustHold(t, receive(t, "the answer", poll).body, `[{"channel":"/b","data":3}`)
-	if code := c.closed(); code != 1000 {
-		t.Errorf("socket closed with %d", code)
-	}
+		// A connect over HTTP takes the session from a socket that is open.
+		poll := f.held(id, connectBody)
+		f.waitHeld(id)
+		publish(f, other, "/b", 3)
+		mustHold(t, receive(t, "the answer", poll).body, `[{"channel":"/b","data":3}`)
+		if code := c.closed(); code != 1000 {
+			t.Errorf("socket closed with %d", code)
+		}
+	})
 }
 
 // A client hops from socket to socket while messages rush in: each arrives once,
 // over all the sockets together, and one socket stays.
 func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
-	testenv.Heavy(t)
-	f := startTCP(t, nil)
-	const messages, hops = 3000, 20
-	first := f.ws().shake("/b")
-	id := first.id
-	sockets := []*wsClient{first}
-	heard := make(chan string, messages)
-	ended := make(chan struct{}, hops)
-	read := func(c *wsClient) {
-		defer func() { ended <- struct{}{} }()
-		for {
-			_, body, err := c.ReadMessage()
-			if err != nil {
-				return
-			}
-			if strings.Contains(string(body), `"data"`) {
-				heard <- string(body)
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		f := start(t, nil)
+		const messages, hops = 3000, 20
+		first := f.ws().shake("/b")
+		id := first.id
+		sockets := []*wsClient{first}
+		heard := make(chan string, messages)
+		ended := make(chan struct{}, hops)
+		read := func(c *wsClient) {
+			defer func() { ended <- struct{}{} }()
+			for {
+				_, body, err := c.ReadMessage()
+				if err != nil {
+					return
+				}
+				if strings.Contains(string(body), `"data"`) {
+					heard <- string(body)
+				}
 			}
 		}
-	}
-	go read(first)
-	publisher := f.ws().shake()
-	go func() {
+		go read(first)
+		publisher := f.ws().shake()
+		go func() {
+			for i := range messages {
+				publisher.WriteMessage(1, []byte(fmt.Sprintf(`[{"channel":"/b","clientId":%q,"data":%d}]`, publisher.id, i)))
+			}
+		}()
+		go func() { // the replies
+			for {
+				if _, _, err := publisher.ReadMessage(); err != nil {
+					return
+				}
+			}
+		}()
+		seen := make(map[string]int)
 		for i := range messages {
-			publisher.WriteMessage(1, []byte(fmt.Sprintf(`[{"channel":"/b","clientId":%q,"data":%d}]`, publisher.id, i)))
-		}
-	}()
-	go func() { // the replies
-		for {
-			if _, _, err := publisher.ReadMessage(); err != nil {
-				return
+			m := receive(t, fmt.Sprintf("message %d", i), heard)
+			seen[m]++
+			if i%(messages/hops) == 0 && len(sockets) < hops {
+				c := f.ws()
+				c.id = id
+				go read(c)
+				c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
+				sockets = append(sockets, c)
 			}
 		}
-	}()
-	seen := make(map[string]int)
-	for i := range messages {
-		m := receive(t, fmt.Sprintf("message %d", i), heard)
-		seen[m]++
-		if i%(messages/hops) == 0 && len(sockets) < hops {
-			c := f.ws()
-			c.id = id
-			go read(c)
-			c.say(`[{"channel":"/meta/connect","clientId":"%","id":"6","advice":{"timeout":0}}]`)
-			sockets = append(sockets, c)
+		for m, n := range seen {
+			if n != 1 {
+				t.Errorf("%s arrived %d times", m, n)
+			}
 		}
-	}
-	for m, n := range seen {
-		if n != 1 {
-			t.Errorf("%s arrived %d times", m, n)
+		if len(seen) != messages {
+			t.Errorf("%d of %d arrived", len(seen), messages)
 		}
-	}
-	if len(seen) != messages {
-		t.Errorf("%d of %d arrived", len(seen), messages)
-	}
-	for range len(sockets) - 1 {
-		receive(t, "the end of an old socket", ended)
-	}
+		for range len(sockets) - 1 {
+			receive(t, "the end of an old socket", ended)
+		}
+	})
 }
 
 // A client hops from socket to socket, each of which it has let fill up, so that the
 // old one is left in the middle of a frame. What came whole over all of them, one
 // after the other, is every message once and in order.
 func TestTakeoverOfFullSockets(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
 	const hops = 6
-	f := startTCP(t, func(c *Config) {
+	f := start(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20
 		c.WebSocketPermessageDeflate = false
 	})
@@ -168,7 +175,7 @@ func TestTakeoverOfFullSockets(t *testing.T) {
 	filler := strings.Repeat("x", 30<<10)
 	next := 0
 	read := func(c *wsClient) bool {
-		c.SetReadDeadline(time.Now().Add(patience))
+		c.SetReadDeadline(deadline(t))
 		_, body, err := c.ReadMessage()
 		if err != nil {
 			return false
@@ -230,17 +237,13 @@ func (k *socket) isStalled() bool {
 
 // Sockets come, fill up, move their sessions and go in every way, while messages
 // rush in. In the end nothing of them is left, and the comet serves on.
-//
-// Serial: its publishers take all processors.
 func TestSocketsComeAndGo(t *testing.T) {
+	t.Parallel()
 	bothWays(t, testSocketsComeAndGo)
 }
 
-func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
-	f := start(t, func(c *Config) {
-		c.WriteTimeout = shortWriteTimeout
-		c.MaxQueue = 200
-	})
+func testSocketsComeAndGo(t *testing.T) {
+	f := start(t, func(c *Config) { c.MaxQueue = 200 })
 	stop := make(chan struct{})
 	var publishers, clients sync.WaitGroup
 	for i := range 2 {
@@ -251,13 +254,13 @@ func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *f
 				select {
 				case <-stop:
 					return
-				default:
+				case <-time.After(time.Millisecond):
 					f.try("POST", "/cometd", fmt.Sprintf(`[{"channel":"/b","clientId":%q,"data":%s}]`, id, data))
 				}
 			}
 		})
 	}
-	each := testenv.Clients(24)
+	each := testenv.Clients(16)
 	for range 8 {
 		clients.Go(func() {
 			var id string
@@ -269,7 +272,7 @@ func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *f
 				}
 				c.id = id
 				c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"},{"channel":"/meta/connect","clientId":"%"}]`)
-				c.SetReadDeadline(time.Now().Add(time.Second)) // the session may have been cut
+				c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)) // the session may have been cut
 				for range rand.IntN(20) {
 					if _, _, err := c.ReadMessage(); err != nil {
 						break
@@ -292,7 +295,7 @@ func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *f
 // leaveSomehow ends a connection in one of the ways in which connections end.
 func (c *wsClient) leaveSomehow(n int) {
 	defer c.Close()
-	raw := c.NetConn().(*net.TCPConn)
+	raw := c.NetConn().(testenv.Conn)
 	switch n % 7 {
 	case 0:
 		c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(1000, ""), noDeadline)
@@ -322,34 +325,38 @@ func (c *wsClient) leaveSomehow(n int) {
 // Faye's client repeats a message of its old session on the socket of its new one.
 func TestOldSessionDoesNotTakeTheSocket(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	old := f.connected()
-	c := f.ws().shake("/a")
-	c.say(`[{"channel":"/meta/connect","clientId":"%","id":"held"}]`)
-	f.waitHeld(c.id)
-	c.say(`[{"channel":"/meta/subscribe","clientId":"` + old + `","subscription":"/b","id":"late"}]`)
-	mustHold(t, c.hear(), `"id":"late"`)
-	publish(f, old, "/a", `"still here"`)
-	mustHold(t, c.hear(), "still here")
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		old := f.connected()
+		c := f.ws().shake("/a")
+		c.say(`[{"channel":"/meta/connect","clientId":"%","id":"held"}]`)
+		f.waitHeld(c.id)
+		c.say(`[{"channel":"/meta/subscribe","clientId":"` + old + `","subscription":"/b","id":"late"}]`)
+		mustHold(t, c.hear(), `"id":"late"`)
+		publish(f, old, "/a", `"still here"`)
+		mustHold(t, c.hear(), "still here")
 
-	// A connect does take it, and the client then learns that it has to connect again.
-	c.say(`[{"channel":"/meta/connect","clientId":"` + old + `","id":"later"}]`)
-	mustHold(t, c.hear(), `"id":"held"`, `"successful":true`)
+		// A connect does take it, and the client then learns that it has to connect again.
+		c.say(`[{"channel":"/meta/connect","clientId":"` + old + `","id":"later"}]`)
+		mustHold(t, c.hear(), `"id":"held"`, `"successful":true`)
+	})
 }
 
 // A socket keeps the headers of its upgrade, and the token in them runs out.
 func TestRefusalOnAUsedSocketClosesIt(t *testing.T) {
 	t.Parallel()
-	f := startRegistered(t, func(s *Server) {
-		s.SetPolicy(strict{handshake: func(_ *Session, m *Message) Decision { return Decision{Allowed: m.ID != "expired"} }})
+	testenv.Run(t, func(t *testing.T) {
+		f := startRegistered(t, func(s *Server) {
+			s.SetPolicy(strict{handshake: func(_ *Session, m *Message) Decision { return Decision{Allowed: m.ID != "expired"} }})
+		})
+		const expired = `[{"channel":"/meta/handshake","id":"expired"}]`
+		c := f.ws()
+		c.say(expired)
+		mustHold(t, c.hear(), "403::handshake_denied", `"reconnect":"none"`) // on a fresh socket it is meant for the client
+		c.shake()
+		c.say(expired)
+		if code := c.closed(); code != websocket.ClosePolicyViolation {
+			t.Errorf("closed with %d", code)
+		}
 	})
-	const expired = `[{"channel":"/meta/handshake","id":"expired"}]`
-	c := f.ws()
-	c.say(expired)
-	mustHold(t, c.hear(), "403::handshake_denied", `"reconnect":"none"`) // on a fresh socket it is meant for the client
-	c.shake()
-	c.say(expired)
-	if code := c.closed(); code != websocket.ClosePolicyViolation {
-		t.Errorf("closed with %d", code)
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
@@ -44,7 +45,8 @@ func publishAsNewClient(t *testing.T, s *Server, channels ...string) {
 func TestOnlyUnhandledServicesAreReported(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zap.WarnLevel)
-	inBubbleOf(t, func(cfg *Config) { cfg.Log = zap.New(core) }, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, func(cfg *Config) { cfg.Log = zap.New(core) })
 		if _, err := s.HandleService("/service/{room}/echo", func(*Message) (any, error) { return nil, nil }); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +75,8 @@ func TestOnlyUnhandledServicesAreReported(t *testing.T) {
 
 func TestWarningOfUnhandledServiceExpires(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
 		publishAsNewClient(t, s, "/service/once", "/service/again")
 		pass(unhandledExpiry - time.Second)
 		publishAsNewClient(t, s, "/service/again")
@@ -91,7 +94,8 @@ func TestWarningOfUnhandledServiceExpires(t *testing.T) {
 func TestClientsCannotInflateTheWarningOrTheLog(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zap.WarnLevel)
-	inBubbleOf(t, func(cfg *Config) { cfg.Log = zap.New(core) }, func(t *testing.T, s *Server) {
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, func(cfg *Config) { cfg.Log = zap.New(core) })
 		for i := range 4 * maxUnhandled {
 			publishAsNewClient(t, s, fmt.Sprintf("/service/%d/%s", i, strings.Repeat("x", 2*maxUnhandledName)))
 		}

@@ -37,7 +37,8 @@ func hearFrame(tb testing.TB, r *bufio.Reader) string {
 
 // Frames may come with the request for the upgrade, and byte by byte.
 func TestFramesInPieces(t *testing.T) {
-	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
 		f := start(t, nil)
 		conn, r := f.raw()
 		shake := wsframetest.Frame(wsframe.OpText, true, []byte(`[{"channel":"/meta/handshake","id":"1"}]`), true)
@@ -60,12 +61,14 @@ func TestFramesInPieces(t *testing.T) {
 // A client that asks and does not listen is not read any more; when it listens again
 // it gets every reply.
 func TestThrottledSocketGoesOn(t *testing.T) {
-	testenv.Heavy(t)
-	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
 		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate, c.WriteTimeout = false, time.Hour })
 		c := f.ws()
-		raw := c.NetConn().(*net.TCPConn)
-		raw.SetWriteBuffer(32 << 10)
+		raw := c.NetConn()
+		if tcp, ok := raw.(*net.TCPConn); ok {
+			tcp.SetWriteBuffer(32 << 10)
+		}
 		ask := wsframetest.Frame(wsframe.OpText, true, []byte("["+strings.Repeat("{},", 2000)+"{}]"), true)
 		asked, rest := 0, []byte(nil)
 		for end := time.Now().Add(patience); !f.throttled(); {
@@ -113,76 +116,87 @@ func (f *fixture) throttled() bool {
 }
 
 // A socket on which no frame comes is closed; a ping is enough to keep it.
-//
-// Serial: each ping must come within the real timeout.
 func TestIdleSocketsEnd(t *testing.T) {
-	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
-		t.Parallel()
-		f := start(t, func(c *Config) {
-			c.Timeout = 100 * time.Millisecond
-			c.WebSocketIdleTimeout = testenv.Bound(500 * time.Millisecond)
-			c.SweepPeriod = 10 * time.Millisecond
-		})
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
 		silent, pinging := f.ws(), f.ws()
-		pongs := make(chan struct{}, 1)
-		pinging.SetPongHandler(func(string) error { pongs <- struct{}{}; return nil })
-		go pinging.ReadMessage()
-		ended := make(chan struct{})
-		go func() { silent.ReadMessage(); close(ended) }()
-		tick := time.NewTicker(50 * time.Millisecond)
-		defer tick.Stop()
-		for over, after := false, 0; after < 20; { // and a second more
-			select {
-			case <-ended:
-				over, ended = true, nil
-			case <-tick.C:
-			}
-			if over {
-				after++
-			}
-			if err := pinging.WriteControl(websocket.PingMessage, nil, noDeadline); err != nil {
-				t.Fatal(err)
-			}
-			receive(t, "a pong", pongs)
+		time.Sleep(f.cfg.WebSocketIdleTimeout - time.Millisecond)
+		if n := len(f.sockets()); n != 2 {
+			t.Errorf("%d sockets just before the timeout, want 2", n)
 		}
-		if n := len(f.sockets()); n != 1 {
-			t.Errorf("%d sockets", n)
-		}
+		pinging.ping()
+		time.Sleep(2 * f.cfg.SweepPeriod)
+		mustKeepOnly(f, pinging, silent)
 	})
+}
+
+// The same holds for parked sockets. Here the test sweeps, so that no real time has to pass.
+func TestIdleParkedSocketsEnd(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	silent, pinging := f.ws(), f.ws()
+	silent.ping()
+	pinging.ping()
+	time.Sleep(time.Millisecond) // The clock must tell the pings apart.
+	between := time.Now()
+	time.Sleep(time.Millisecond)
+	pinging.ping()
+	f.sweepExpired(between.Add(f.cfg.WebSocketIdleTimeout))
+	mustKeepOnly(f, pinging, silent)
+}
+
+// ping sends a ping, and returns when its pong has come.
+func (c *wsClient) ping() {
+	c.tb.Helper()
+	c.SetReadDeadline(deadline(c.tb))
+	if err := c.WriteControl(websocket.PingMessage, []byte("here"), noDeadline); err != nil {
+		c.tb.Fatal(err)
+	}
+	mustBe(c.tb, hearFrame(c.tb, bufio.NewReader(c.NetConn())), "here")
+}
+
+func mustKeepOnly(f *fixture, kept, closed *wsClient) {
+	f.tb.Helper()
+	closed.SetReadDeadline(deadline(f.tb))
+	if _, _, err := closed.ReadMessage(); err == nil || os.IsTimeout(err) {
+		f.tb.Errorf("reading the silent socket gave the error %v, want its end", err)
+	}
+	kept.ping()
+	eventually(f.tb, "one socket", func() bool { return len(f.sockets()) == 1 })
 }
 
 // In a server with settings of its own, which closes hijacked connections when their
 // handler returns, sockets serve all the same.
 func TestSocketInAnotherServer(t *testing.T) {
-	s := testServer(t, time.Second)
-	ctx, cancel := context.WithCancel(context.Background())
-	ran := make(chan error, 1)
-	go func() { ran <- s.Run(ctx) }()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &fasthttp.Server{Handler: s.Handler}
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(ln) }()
-	f := &fixture{Server: s, tb: t, dial: func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }}
-	c, other := f.ws().shake("/b"), f.ws().shake()
-	other.say(`[{"channel":"/b","clientId":"%","data":1}]`)
-	mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)
-	c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(1000, ""), noDeadline)
-	if code := c.closed(); code != 1000 {
-		t.Errorf("closed with %d", code)
-	}
-	eventually(t, "one socket", func() bool { return len(f.sockets()) == 1 })
-	cancel()
-	if code := other.closed(); code != 1001 {
-		t.Errorf("closed with %d", code)
-	}
-	if err := receive(t, "the end of Run", ran); err != nil {
-		t.Error(err)
-	}
-	server.Shutdown()
-	<-served
+	testenv.Run(t, func(t *testing.T) {
+		s := testServer(t, time.Second)
+		ctx, cancel := context.WithCancel(testenv.Context(t))
+		ran := make(chan error, 1)
+		go func() { ran <- s.Run(ctx) }()
+		ln, dial := listen(t)
+		server := &fasthttp.Server{Handler: s.Handler}
+		served := make(chan error, 1)
+		go func() { served <- server.Serve(ln) }()
+		f := &fixture{Server: s, tb: t, dial: dial}
+		c, other := f.ws().shake("/b"), f.ws().shake()
+		other.say(`[{"channel":"/b","clientId":"%","data":1}]`)
+		mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)
+		c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(1000, ""), noDeadline)
+		if code := c.closed(); code != 1000 {
+			t.Errorf("closed with %d", code)
+		}
+		eventually(t, "one socket", func() bool { return len(f.sockets()) == 1 })
+		cancel()
+		if code := other.closed(); code != 1001 {
+			t.Errorf("closed with %d", code)
+		}
+		if err := receive(t, "the end of Run", ran); err != nil {
+			t.Error(err)
+		}
+		server.Shutdown()
+		<-served
+	})
 }
 
 // pipes is a listener whose connections hold nothing between their ends.
@@ -216,62 +230,66 @@ func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes", Net: "unix"
 // A client that pings and never reads fills nothing: of its pongs only the newest
 // waits, and when none has left for the write timeout it is closed.
 func TestPingsWithoutReading(t *testing.T) {
-	testenv.Heavy(t)
-	ln := make(pipes)
-	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = shortWriteTimeout }, nil)
-	c := f.ws().shake()
-	var k *socket
-	for k = range f.sockets() {
-		break
-	}
-	eventually(t, "what was said so far has left", func() bool {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		return k.unsent == 0
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		ln := make(pipes)
+		f := startOn(t, ln, ln.dial, nil)
+		c := f.ws().shake()
+		var k *socket
+		for k = range f.sockets() {
+			break
+		}
+		eventually(t, "what was said so far has left", func() bool {
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			return k.unsent == 0
+		})
+		frame := make([]byte, 0, 16<<10)
+		for len(frame)+131 <= cap(frame) {
+			frame = append(frame, 0x89, 0x80|125, 0, 0, 0, 0)
+			frame = append(frame, make([]byte, 125)...)
+		}
+		raw := c.NetConn()
+		raw.SetWriteDeadline(time.Now().Add(2 * f.cfg.WriteTimeout))
+		for ; ; time.Sleep(time.Second) {
+			_, err := raw.Write(frame)
+			k.mu.Lock()
+			waiting, size, pong := len(k.replies), k.unsent, len(k.pong)
+			k.mu.Unlock()
+			if waiting > 0 || size > 0 || pong > 2+wsframe.MaxControl {
+				t.Fatalf("%d bytes of %d wait, and a pong of %d", waiting, size, pong)
+			}
+			if err == nil {
+				continue
+			}
+			if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
+				t.Fatal("never closed")
+			}
+			break
+		}
+		eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
 	})
-	frame := make([]byte, 0, 256<<10)
-	for len(frame)+131 <= cap(frame) {
-		frame = append(frame, 0x89, 0x80|125, 0, 0, 0, 0)
-		frame = append(frame, make([]byte, 125)...)
-	}
-	raw := c.NetConn()
-	raw.SetWriteDeadline(time.Now().Add(patience))
-	for {
-		_, err := raw.Write(frame)
-		k.mu.Lock()
-		waiting, size, pong := len(k.replies), k.unsent, len(k.pong)
-		k.mu.Unlock()
-		if waiting > 0 || size > 0 || pong > 2+wsframe.MaxControl {
-			t.Fatalf("%d bytes of %d wait, and a pong of %d", waiting, size, pong)
-		}
-		if err == nil {
-			continue
-		}
-		if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
-			t.Fatal("never closed")
-		}
-		break
-	}
-	eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
 }
 
 // A client that pings and reads gets each pong, also amid its messages.
 func TestPingsOfAReader(t *testing.T) {
-	testenv.Heavy(t)
-	f := startTCP(t, nil)
-	c := f.ws().shake("/b")
-	publisher := f.connected()
-	pongs := make(chan string, 1)
-	c.SetPongHandler(func(data string) error { pongs <- data; return nil })
-	for i := range 100 {
-		data := string(rune('0' + i))
-		c.WriteControl(websocket.PingMessage, []byte(data), noDeadline)
-		publish(f, publisher, "/b", i)
-		c.say(`[]`) // answered after the pong
-		for c.hear() != `[]` {
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		f := start(t, nil)
+		c := f.ws().shake("/b")
+		publisher := f.connected()
+		pongs := make(chan string, 1)
+		c.SetPongHandler(func(data string) error { pongs <- data; return nil })
+		for i := range 100 {
+			data := string(rune('0' + i))
+			c.WriteControl(websocket.PingMessage, []byte(data), noDeadline)
+			publish(f, publisher, "/b", i)
+			c.say(`[]`) // answered after the pong
+			for c.hear() != `[]` {
+			}
+			mustBe(t, receive(t, "the pong", pongs), data)
 		}
-		mustBe(t, receive(t, "the pong", pongs), data)
-	}
+	})
 }
 
 // A client must read a whole chunk within the write timeout; a byte now and then is not enough.
@@ -305,7 +323,7 @@ func TestWriteProgress(t *testing.T) {
 						if _, err := io.ReadFull(client, buf); err != nil {
 							return
 						}
-						time.Sleep(time.Second) // of the bubble
+						time.Sleep(time.Second)
 					}
 				}()
 				time.Sleep(25 * time.Second)
@@ -340,7 +358,7 @@ func TestWriteProgressOfParkedSockets(t *testing.T) {
 				f := &inFlightWrite{progress: writeProgress{timeout: 10 * time.Second}}
 				f.recordStall(0, netpoll.ErrAgain)
 				for n := 0; n < c.seconds && f.progress.timeLeft() > 0; n++ {
-					time.Sleep(time.Second) // of the bubble
+					time.Sleep(time.Second)
 					if !c.room {
 						f.recordStall(c.takes, netpoll.ErrAgain)
 						continue

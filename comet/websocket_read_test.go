@@ -49,7 +49,7 @@ func (k *socket) unsentBytes() int {
 
 // Each of these compressed frames is worth 300 KB of replies, and one read holds them all.
 func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		k := deafSocket(t)
 		flood := bytes.Repeat(clientText(true, batchOf(2000, `{"channel":"/meta/connect"}`)), 10)
@@ -77,7 +77,7 @@ func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
 }
 
 func TestHandshakesOnOneSocketArePaced(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		k := deafSocket(t)
 		go k.handleInput(bytes.Repeat(clientText(false, `{"channel":"/meta/handshake"}`), 150), nil)
@@ -98,7 +98,7 @@ func TestHandshakesOnOneSocketArePaced(t *testing.T) {
 func TestBusySocketSharesTheFlusher(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
-	f := startTCP(t, nil)
+	f := start(t, nil)
 	c := f.ws().shake("/a")
 	session := f.session(c.id)
 	channel, _ := f.Channel("/a")
@@ -131,33 +131,37 @@ func TestBusySocketSharesTheFlusher(t *testing.T) {
 
 func TestRunsOfEmptyObjectsAreRefused(t *testing.T) {
 	t.Parallel()
-	f := start(t, nil)
-	batch := batchOf(20_000, "{}")
-	if r := f.request("POST", "/cometd", batch); r.status != 400 {
-		t.Errorf("status %d with %d bytes", r.status, len(r.body))
-	}
-	c := f.ws()
-	c.say(batch)
-	if code := c.closed(); code != 1007 {
-		t.Errorf("closed with %d", code)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		batch := batchOf(20_000, "{}")
+		if r := f.request("POST", "/cometd", batch); r.status != 400 {
+			t.Errorf("status %d with %d bytes", r.status, len(r.body))
+		}
+		c := f.ws()
+		c.say(batch)
+		if code := c.closed(); code != 1007 {
+			t.Errorf("closed with %d", code)
+		}
+	})
 }
 
 func TestHugeLimitsDoNotWrapAround(t *testing.T) {
 	t.Parallel()
-	f := start(t, func(c *Config) {
-		c.MaxMessageSize, c.MaxQueue, c.MaxQueueBytes, c.MaxTotalQueueBytes = math.MaxInt/2+1, math.MaxInt, math.MaxInt, math.MaxInt
-	})
-	if f.maxBody() < f.cfg.MaxMessageSize {
-		t.Errorf("bodies are limited to %d bytes", f.maxBody())
-	}
-	link := f.newSession("link", true)
-	link.acceptHandshake(webSocket)
-	for range 2 {
-		if why, ok := link.enqueue(newOutgoing("/a", []byte("{}"), 0)); !ok {
-			t.Errorf("no room for another comet's message: %s", why)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) {
+			c.MaxMessageSize, c.MaxQueue, c.MaxQueueBytes, c.MaxTotalQueueBytes = math.MaxInt/2+1, math.MaxInt, math.MaxInt, math.MaxInt
+		})
+		if f.maxBody() < f.cfg.MaxMessageSize {
+			t.Errorf("bodies are limited to %d bytes", f.maxBody())
 		}
-	}
+		link := f.newSession("link", true)
+		link.acceptHandshake(webSocket)
+		for range 2 {
+			if why, ok := link.enqueue(newOutgoing("/a", []byte("{}"), 0)); !ok {
+				t.Errorf("no room for another comet's message: %s", why)
+			}
+		}
+	})
 }
 
 // announcing is the header of a client's frame with that length in its longest form.
