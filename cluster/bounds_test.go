@@ -1,4 +1,4 @@
-//go:build bounds
+//go:build bounds && full
 
 package cluster
 

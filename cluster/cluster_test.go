@@ -13,10 +13,14 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestNodesFindEachOtherAndKnowWhatEachSays(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		cfg := testConfig("b", "t2")
 		cfg.Role, cfg.URL, cfg.Join = RoleBalancer, "", []string{a.Addr()}
@@ -57,7 +61,9 @@ func TestNodesFindEachOtherAndKnowWhatEachSays(t *testing.T) {
 }
 
 func TestGracefulLeaveEndsAsLeft(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		cfg := testConfig("b", "t2")
 		cfg.Join = []string{a.Addr()}
@@ -75,7 +81,9 @@ func TestGracefulLeaveEndsAsLeft(t *testing.T) {
 }
 
 func TestAllSeeThatANodeLeftInOrder(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		seed := start(t, net, testConfig("seed", "t1"))
 		all := []*node{seed}
 		for i := range 7 {
@@ -96,7 +104,9 @@ func TestAllSeeThatANodeLeftInOrder(t *testing.T) {
 }
 
 func TestGoodbyeNeedsNoGossip(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		still := func(name string, join ...string) *node {
 			cfg := testConfig(name, "t1")
 			cfg.Join, cfg.GossipInterval, cfg.ProbeInterval = join, time.Hour, time.Hour
@@ -129,7 +139,9 @@ func TestGoodbyeNeedsNoGossip(t *testing.T) {
 const noticeTime = 3 * time.Second
 
 func TestASilentNodeIsNoticed(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		var all []*node
 		for _, name := range []string{"b", "c"} {
@@ -151,7 +163,9 @@ func TestASilentNodeIsNoticed(t *testing.T) {
 }
 
 func TestComesBackUnderItsNameAtANewAddress(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		cfg := testConfig("b", "old")
 		cfg.Join = []string{a.Addr()}
@@ -196,7 +210,9 @@ func (n *node) awaitNewest(name, tag string) *View {
 }
 
 func TestASeedThatComesBackAloneIsFound(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		seed := start(t, net, testConfig("seed", "old"))
 		cfg := testConfig("a", "t1")
 		cfg.Join = []string{seed.Addr()}
@@ -217,7 +233,9 @@ func TestASeedThatComesBackAloneIsFound(t *testing.T) {
 }
 
 func TestHalvesOfASplitFindEachOther(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		seed := start(t, net, testConfig("seed", "t1"))
 		var all []*node
 		for _, name := range []string{"a", "b", "c", "d"} {
@@ -248,7 +266,9 @@ func TestHalvesOfASplitFindEachOther(t *testing.T) {
 }
 
 func TestTwoLiveNodesOfOneNameAreLoggedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		var twins []*node
 		for _, tag := range []string{"one", "two"} {
@@ -278,7 +298,11 @@ func TestSynced(t *testing.T) {
 	t.Parallel()
 	run := func(name string, test func(t *testing.T, net *network, deadAddr string)) {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *network) { test(t, net, net.hostOf(testConfig("dead", "t1")).Addr(gossipPort)) })
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				net := newNetwork(t)
+				test(t, net, net.hostOf(testConfig("dead", "t1")).Addr(gossipPort))
+			})
 		})
 	}
 	run("nobody to join", func(t *testing.T, net *network, _ string) {
@@ -322,7 +346,9 @@ func TestSynced(t *testing.T) {
 
 // The bubble finds any goroutine that is left.
 func TestRunLeavesNothingBehind(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		cfg := testConfig("b", "t1")
 		cfg.Join = []string{a.Addr()}
@@ -393,7 +419,9 @@ func TestAdvertise(t *testing.T) {
 }
 
 func TestJoiningNodeGetsTheGoodbye(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		cfg := testConfig("a", "t1")
 		cfg.StreamTimeout, cfg.LeaveTimeout = time.Hour, time.Hour
 		a := start(t, net, cfg)
@@ -424,7 +452,9 @@ func TestJoiningNodeGetsTheGoodbye(t *testing.T) {
 }
 
 func TestOpenStreamDoesNotBlockTheGoodbye(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		cfg := testConfig("a", "t1")
 		cfg.StreamTimeout = time.Hour
 		a := start(t, net, cfg)

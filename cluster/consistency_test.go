@@ -4,11 +4,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The consistency check, which the other tests rely on, detects corrupted state.
 func TestConsistencyCheck(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		n := start(t, net, testConfig("a", "1"))
 		n.end()
 		other := tableNode("b", "1", 1)

@@ -23,7 +23,9 @@ func startWithKey(t *testing.T, net *network) *node {
 }
 
 func TestPacketsWithoutTheKeyAreRefusedLoggedAndCounted(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := startWithKey(t, net)
 		conn, err := net.Host("stranger").ListenPacket(":0")
 		if err != nil {
@@ -57,7 +59,9 @@ func TestNodeWithoutTheKeyIsRefusedLoggedAndCounted(t *testing.T) {
 	t.Parallel()
 	for name, keys := range map[string][][]byte{"another key": {key('x')}, "no key": nil} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *network) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				net := newNetwork(t)
 				a := startWithKey(t, net)
 				cfg := testConfig("foreign", "t1")
 				cfg.Keys, cfg.Join = keys, []string{a.Addr()}
@@ -76,7 +80,9 @@ func TestNodeWithoutTheKeyIsRefusedLoggedAndCounted(t *testing.T) {
 }
 
 func TestKeysAreRotated(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		one := testConfig("a", "t1")
 		one.Keys = [][]byte{key('o'), key('n')}
 		a := start(t, net, one)
@@ -96,7 +102,9 @@ func TestKeysAreRotated(t *testing.T) {
 }
 
 func TestAnotherLabelIsRefused(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		cfg := testConfig("a", "t1")
 		cfg.Label = "red"
 		a := start(t, net, cfg)
@@ -114,7 +122,9 @@ func TestAnotherLabelIsRefused(t *testing.T) {
 }
 
 func TestStreamsAreBoundedAndClosedAtTheEnd(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		cfg := testConfig("a", "t1")
 		cfg.MaxStreams, cfg.StreamTimeout = 2, time.Hour
 		a := start(t, net, cfg)
@@ -129,7 +139,9 @@ func TestStreamsAreBoundedAndClosedAtTheEnd(t *testing.T) {
 
 // Kill ends the node with the given tag, and only if it has an OnKill.
 func TestKill(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		killed := make(chan string, 4)
 		willing := func(name string) *node {
 			cfg := testConfig(name, name+"1")

@@ -30,15 +30,11 @@ type network struct {
 	side  map[string]int          // likewise; nodes on different sides do not reach each other
 }
 
-func newNetwork() *network {
-	return &network{Network: memnet.New(time.Millisecond), hosts: make(map[string]*memnet.Host), side: make(map[string]int)}
-}
-
-// bubble runs test in virtual time. It fails if a goroutine is left when the nodes have ended.
-func bubble(t *testing.T, test func(*testing.T, *network)) {
-	t.Helper()
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) { test(t, newNetwork()) })
+// newNetwork must be called in testenv.Run.
+func newNetwork(t *testing.T) *network {
+	n := &network{Network: testenv.Network(t), hosts: make(map[string]*memnet.Host), side: make(map[string]int)}
+	n.SetLatency(time.Millisecond)
+	return n
 }
 
 const gossipPort = 7946

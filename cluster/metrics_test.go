@@ -5,10 +5,14 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestMetricsCountNodesByState(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		a := start(t, net, testConfig("a", "t1"))
 		join := func(name string) *node {
 			cfg := testConfig(name, "t1")
@@ -35,7 +39,9 @@ halley_cluster_nodes{state="up"} 2
 }
 
 func TestAlone(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		want := func(n *node, value string) {
 			t.Helper()
 			text := "# HELP halley_cluster_alone 1 while this node has a join list and knows no other live node, else 0.\n" +

@@ -231,7 +231,9 @@ func TestTargetsAreBoundedAndEachHasItsTurn(t *testing.T) {
 
 // A new incarnation finds the live nodes that the previous one knew, without a join list.
 func TestFormerNodesAreFound(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
 		b := start(t, net, testConfig("b", "1"))
 		old := testConfig("a", "1")
 		old.Join = []string{b.Addr()}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const (
@@ -69,7 +70,8 @@ func must(t *testing.T, err error) {
 }
 
 func TestComponentsSendToOneAndToAll(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		nodes := trio(t, nil)
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		everything := []*user{a.user(t), b.user(t), c.user(t)}
@@ -119,7 +121,8 @@ func TestComponentsSendToOneAndToAll(t *testing.T) {
 }
 
 func TestComponentsAreToldOnceWhoJoinsAndLeaves(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		a := start(t, plan{})
 		atA := a.part()
 		linked := plan{addr: "b:8080", change: func(c *oort.Config) { c.Static = []string{a.url} }}
@@ -178,7 +181,8 @@ func (n *node) observer(from *node) *part {
 
 // Only the session of a's link expires, so b stays a member.
 func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		m, link := newMembers(), new(meddler)
 		a, b := start(t, plan{members: m, change: link.dial}), start(t, plan{members: m})
 		m.set(a, b)
@@ -193,7 +197,8 @@ func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
 }
 
 func TestMistakesOfComponents(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		const absent = "http://absent:8080/cometd"
 		a := start(t, plan{change: func(c *oort.Config) { c.Static = []string{absent} }})
 		a.part()

@@ -120,8 +120,6 @@ func equal[T comparable](t *testing.T, what string, got, want []T) {
 	}
 }
 
-// fasthttp's worker pool sleeps out its last period after its server has been shut down, and
-// its clock runs for good.
 func TestMain(m *testing.M) { testenv.Main(m) }
 
 // countSessions returns how many handshakes the peer has accepted when some virtual time has passed.
@@ -252,7 +250,8 @@ func (p *javaPeer) shakes(c *Cloud) {
 
 func newJavaPeer(t *testing.T) *javaPeer {
 	p := &javaPeer{t: t, got: make(chan bayeux.Message, 1000), deliver: make(chan string, 100), advice: `{"reconnect":"none","interval":0}`}
-	network := memnet.New(time.Millisecond)
+	network := testenv.Network(t)
+	network.SetLatency(time.Millisecond)
 	p.host, p.ours = network.Host("java"), network.Host("ours")
 	p.listen(8080, p.serve)
 	return p

@@ -28,32 +28,25 @@ import (
 // confirmTimeout is so long that reaching it means that the test has failed.
 const confirmTimeout = 10 * time.Second
 
-// latency is that of the networks in memory.
+// latency is that of the network in memory.
 const latency = time.Millisecond
 
-// networks has the *memnet.Network of each test that runs in a bubble, by its *testing.T.
-var networks sync.Map
-
-// bubble runs test in virtual time. Its nodes and users are on a network in memory, and links have their default pauses.
-func bubble(t *testing.T, test func(*testing.T)) {
-	t.Helper()
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		networks.Store(t, memnet.New(latency))
-		t.Cleanup(func() {
-			networks.Delete(t)
-			time.Sleep(time.Minute) // fasthttp's workers sleep out their last period
-		})
-		test(t)
-	})
+// patience is how long a test waits for what must happen. Real sockets get more, since the machine may be busy.
+func patience(t *testing.T) time.Duration {
+	if testenv.Virtual(t) {
+		return 20 * time.Second
+	}
+	return 2 * time.Minute
 }
 
-// hostOf returns the test's host of that name, or nil outside a bubble.
+// hostOf returns the test's host of that name, or nil outside testenv.Run.
 func hostOf(t *testing.T, name string) *memnet.Host {
-	if network, ok := networks.Load(t); ok {
-		return network.(*memnet.Network).Host(name)
+	if !testenv.Virtual(t) {
+		return nil
 	}
-	return nil
+	network := testenv.Network(t)
+	network.SetLatency(latency)
+	return network.Host(name)
 }
 
 const cometPort = 8080
@@ -71,7 +64,9 @@ func listen(t *testing.T, addr string) (net.Listener, *memnet.Host, string) {
 	}
 	host := hostOf(t, name)
 	if host != nil {
-		addr = fmt.Sprint(name, ":", cometPort)
+		if addr == "" {
+			addr = fmt.Sprint(name, ":", cometPort)
+		}
 		ln, err = host.Listen(addr)
 	} else {
 		if addr == "" {
@@ -85,7 +80,7 @@ func listen(t *testing.T, addr string) (net.Listener, *memnet.Host, string) {
 	return ln, host, addr
 }
 
-// node is a comet with its cloud, on loopback or in a bubble.
+// node is a comet with its cloud, on loopback or in memory.
 type node struct {
 	t      *testing.T
 	host   *memnet.Host // nil on loopback
@@ -122,6 +117,12 @@ func start(t *testing.T, p plan) *node {
 	}
 	ccfg := comet.DefaultConfig()
 	ccfg.Name = n.addr
+	if host == nil {
+		ccfg.MaxInterval = time.Hour
+		ccfg.HalleyMaxInterval = time.Hour
+		ccfg.WriteTimeout = time.Hour
+		ccfg.ShutdownTimeout = patience(t)
+	}
 	if p.comet != nil {
 		p.comet(&ccfg)
 	}
@@ -138,7 +139,7 @@ func start(t *testing.T, p plan) *node {
 		ctx, cfg.Dial = seam.WithHost(ctx, host), host.DialContext
 	} else {
 		cfg.MinBackoff, cfg.MaxBackoff = 10*time.Millisecond, 100*time.Millisecond
-		cfg.JoinRetry = 50 * time.Millisecond
+		cfg.ConfirmTimeout = patience(t)
 	}
 	if p.change != nil {
 		p.change(&cfg)
@@ -171,12 +172,12 @@ func start(t *testing.T, p plan) *node {
 	return n
 }
 
-// aliasOf returns another URL of the host with that name in a bubble: the one with its IP address.
+// aliasOf returns another URL of the host with that name: the one with its IP address.
 func aliasOf(t *testing.T, name string) string {
 	return "http://" + hostOf(t, name).Addr(cometPort) + "/cometd"
 }
 
-// cutFrom breaks the links between two nodes in a bubble, and refuses new ones until heal is called.
+// cutFrom breaks the links between two nodes in memory, and refuses new ones until heal is called.
 func (n *node) cutFrom(other *node) (heal func()) {
 	links := n.host.With(other.host)
 	links.Refuse()
@@ -226,7 +227,7 @@ func mesh(t *testing.T, nodes ...*node) {
 // eventually waits for a condition.
 func eventually(t *testing.T, ok func() bool, otherwise func() string) {
 	t.Helper()
-	testenv.Until(t, 20*time.Second, "a condition", ok, otherwise)
+	testenv.Until(t, patience(t), "a condition", ok, otherwise)
 }
 
 // metric is the value of one of the cloud's metrics, given with its label if it has one.
@@ -319,7 +320,7 @@ func (n *node) user(t *testing.T) *user {
 	case <-ready:
 	case err := <-done:
 		t.Fatalf("client has ended: %v", err)
-	case <-time.After(20 * time.Second):
+	case <-time.After(patience(t)):
 		t.Fatal("client has not connected")
 	}
 	return u
@@ -357,7 +358,7 @@ func (u *user) gets(want ...string) {
 			if got != w {
 				u.t.Fatalf("got %q, want %q", got, w)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(patience(u.t)):
 			u.t.Fatalf("did not get %q", w)
 		}
 	}

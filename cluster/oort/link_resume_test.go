@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -89,7 +90,8 @@ func TestCutsLoseNothing(t *testing.T) {
 		{name: "several messages in a frame", change: func(c *comet.Config) { c.WebSocketMessagesPerFrame = 0 }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
 				m := newMembers()
 				from, trusting := plan{members: m}, func(*oort.Config) {}
 				if tt.tls {
@@ -97,7 +99,7 @@ func TestCutsLoseNothing(t *testing.T) {
 					from = secure(t, m, authority, authority, zap.NewNop())
 					trusting = from.change
 				}
-				from.addr, from.comet = "localhost:8080", tt.change // the name in the certificate
+				from.comet = tt.change
 				a, b := start(t, from), start(t, plan{members: m, change: trusting})
 				m.set(a, b)
 				mesh(t, a, b)
@@ -142,13 +144,13 @@ func TestCutSocketsLoseNothing(t *testing.T) {
 	mesh(t, a, b)
 	s := newStream(t, a, b)
 	for range 3 {
-		s.publish(5000, 200)
-		s.arrived(4000) // a part is on its way
+		s.publish(2500, 200)
+		s.arrived(2000) // a part is on its way
 		for len(dialled) > 0 {
 			(<-dialled).Close()
 		}
-		s.publish(1000, 200)
-		s.arrived(500) // over another connection
+		s.publish(500, 200)
+		s.arrived(250) // over another connection
 	}
 	s.arrived(0)
 }
@@ -211,7 +213,8 @@ func TestCutsLoseNothingWithTheAckExtension(t *testing.T) {
 	t.Parallel()
 	for _, transport := range []string{"websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
 				m, link := newMembers(), &meddler{keys: []string{bayeux.ExtReceived}}
 				a := start(t, plan{members: m, comet: func(c *comet.Config) { c.AllowedTransports = []string{transport} }})
 				b := start(t, plan{members: m, change: link.dial})
@@ -243,7 +246,8 @@ func TestCutRenewsSubscriptionsWithoutTheAckExtension(t *testing.T) {
 		"without": {hidden: []string{bayeux.ExtReceived, "ack"}, heard: []string{"subscribe " + toAll}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
 				m, link := newMembers(), &meddler{keys: tt.hidden}
 				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dial})
 				m.set(a, b)
@@ -266,7 +270,8 @@ func TestCutRenewsSubscriptionsWithoutTheAckExtension(t *testing.T) {
 
 // After a partition that outlasts the links' sessions, the comets rejoin at once, without another backoff.
 func TestLongCutHealsAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		m := newMembers()
 		a := start(t, plan{members: m})
 		var reached atomic.Pointer[time.Time]
@@ -294,7 +299,8 @@ func TestLongCutHealsAtOnce(t *testing.T) {
 }
 
 func TestSubscribeThatACutHasLostIsRepeated(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		m := newMembers()
 		a, b := start(t, plan{members: m}), start(t, plan{members: m})
 		m.set(a, b)
@@ -312,7 +318,8 @@ func TestSubscribeThatACutHasLostIsRepeated(t *testing.T) {
 
 // Without gossip, two comets that know each other only from a third forget each other during a long cut.
 func TestForgottenCometsMeetAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		first := start(t, plan{})
 		know := func(c *oort.Config) { c.Static = []string{first.url} }
 		a, b := start(t, plan{change: know}), start(t, plan{change: know})

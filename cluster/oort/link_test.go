@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -24,7 +25,8 @@ func secure(t *testing.T, m oort.Members, of, trusted *tlstest.Authority, log *z
 	if err != nil {
 		t.Fatal(err)
 	}
-	return plan{members: m, tls: pair.Server(), change: func(cfg *oort.Config) {
+	addr := "localhost:" + testenv.Port(t) // The certificate has that name.
+	return plan{addr: addr, members: m, tls: pair.Server(), change: func(cfg *oort.Config) {
 		cfg.TLS, err = tlsfiles.Client(trusted.File)
 		if err != nil {
 			t.Fatal(err)
@@ -35,46 +37,51 @@ func secure(t *testing.T, m oort.Members, of, trusted *tlstest.Authority, log *z
 
 func TestLinksOverTLS(t *testing.T) {
 	t.Parallel()
-	authority, m := tlstest.New(t), newMembers()
-	a := start(t, secure(t, m, authority, authority, zap.NewNop()))
-	b := start(t, secure(t, m, authority, authority, zap.NewNop()))
-	m.set(a, b)
-	mesh(t, a, b)
-	sub, pub := a.user(t), b.user(t)
-	sub.subscribe("/news")
-	pub.publish("/news", `"hello"`)
-	sub.gets(`/news "hello"`)
+	testenv.Run(t, func(t *testing.T) {
+		authority, m := tlstest.New(t), newMembers()
+		a := start(t, secure(t, m, authority, authority, zap.NewNop()))
+		b := start(t, secure(t, m, authority, authority, zap.NewNop()))
+		m.set(a, b)
+		mesh(t, a, b)
+		sub, pub := a.user(t), b.user(t)
+		sub.subscribe("/news")
+		pub.publish("/news", `"hello"`)
+		sub.gets(`/news "hello"`)
+	})
 }
 
 // A comet with an untrusted certificate gets no link. That is logged once, even for a comet known only by gossip.
 func TestUntrustedComet(t *testing.T) {
 	t.Parallel()
-	ours, theirs, m := tlstest.New(t), tlstest.New(t), newMembers()
-	core, said := observer.New(zap.WarnLevel)
-	a := start(t, secure(t, m, ours, ours, zap.New(core)))
-	b := start(t, secure(t, m, theirs, ours, zap.NewNop()))
-	m.set(a, b)
-	refusals := func() (lines []string) {
-		for _, e := range said.All() {
-			if e.ContextMap()["url"] == b.url {
-				lines = append(lines, e.Message+": "+e.ContextMap()["error"].(string))
+	testenv.Run(t, func(t *testing.T) {
+		ours, theirs, m := tlstest.New(t), tlstest.New(t), newMembers()
+		core, said := observer.New(zap.WarnLevel)
+		a := start(t, secure(t, m, ours, ours, zap.New(core)))
+		b := start(t, secure(t, m, theirs, ours, zap.NewNop()))
+		m.set(a, b)
+		refusals := func() (lines []string) {
+			for _, e := range said.All() {
+				if e.ContextMap()["url"] == b.url {
+					lines = append(lines, e.Message+": "+e.ContextMap()["error"].(string))
+				}
 			}
+			return lines
 		}
-		return lines
-	}
-	eventually(t, func() bool { return len(refusals()) > 0 }, func() string { return "not a word of it" })
-	if a.joined(b) || b.joined(a) {
-		t.Error("joined all the same")
-	}
-	b.stop()
-	if got := refusals(); len(got) != 1 || !strings.Contains(got[0], "certificate of a comet is not trusted") || !strings.Contains(got[0], "x509: ") {
-		t.Errorf("says %q", got)
-	}
+		eventually(t, func() bool { return len(refusals()) > 0 }, func() string { return "not a word of it" })
+		if a.joined(b) || b.joined(a) {
+			t.Error("joined all the same")
+		}
+		b.stop()
+		if got := refusals(); len(got) != 1 || !strings.Contains(got[0], "certificate of a comet is not trusted") || !strings.Contains(got[0], "x509: ") {
+			t.Errorf("says %q", got)
+		}
+	})
 }
 
 // What a comet takes from its clients reaches the other comets, however large it is.
 func TestLargeMessagesCross(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		m := newMembers()
 		large := func(c *comet.Config) { c.MaxMessageSize, c.MaxQueueBytes = 8<<20, 64<<20 }
 		a := start(t, plan{members: m, comet: large})
@@ -107,7 +114,8 @@ func TestLargeMessagesCross(t *testing.T) {
 
 // A message over the peer's announced limit is dropped and logged, and the link stays up.
 func TestTooLargeForTheOtherComet(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		m := newMembers()
 		core, said := observer.New(zap.InfoLevel)
 		a := start(t, plan{members: m, comet: func(c *comet.Config) {
@@ -150,31 +158,35 @@ func TestAnySecretOfTheListLinks(t *testing.T) {
 	for _, theirs := range []string{"new", "old", "new,old"} {
 		t.Run(theirs, func(t *testing.T) {
 			t.Parallel()
-			core, said := observer.New(zap.WarnLevel)
-			other := start(t, plan{change: func(c *oort.Config) { c.Secret = theirs }})
-			n := start(t, plan{change: func(c *oort.Config) {
-				c.Secret, c.OtherSecrets = oort.ParseSecrets("new,old")
-				c.Static, c.Log = []string{other.url}, zap.New(core)
-			}})
-			mesh(t, n, other)
-			if refused := said.FilterMessageSnippet("refuses this comet's handshake"); refused.Len() > 0 {
-				t.Errorf("it paused between its secrets: %v", refused.All())
-			}
+			testenv.Run(t, func(t *testing.T) {
+				core, said := observer.New(zap.WarnLevel)
+				other := start(t, plan{change: func(c *oort.Config) { c.Secret = theirs }})
+				n := start(t, plan{change: func(c *oort.Config) {
+					c.Secret, c.OtherSecrets = oort.ParseSecrets("new,old")
+					c.Static, c.Log = []string{other.url}, zap.New(core)
+				}})
+				mesh(t, n, other)
+				if refused := said.FilterMessageSnippet("refuses this comet's handshake"); refused.Len() > 0 {
+					t.Errorf("it paused between its secrets: %v", refused.All())
+				}
+			})
 		})
 	}
 }
 
 func TestListWithoutTheSecretIsRefused(t *testing.T) {
 	t.Parallel()
-	other := start(t, plan{change: func(c *oort.Config) { c.Secret, c.OtherSecrets = oort.ParseSecrets("a,b") }})
-	n := start(t, plan{change: func(c *oort.Config) {
-		c.Secret, c.OtherSecrets = oort.ParseSecrets("c,d")
-		c.Static = []string{other.url}
-	}})
-	eventually(t, func() bool { return n.cloud.Peers()[0].State == oort.Refused }, func() string { return "not refused" })
-	if got := other.metric("halley_oort_refused_total", "secret"); got < 3 {
-		t.Errorf("gave up after %v of its 3 secrets", got)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		other := start(t, plan{change: func(c *oort.Config) { c.Secret, c.OtherSecrets = oort.ParseSecrets("a,b") }})
+		n := start(t, plan{change: func(c *oort.Config) {
+			c.Secret, c.OtherSecrets = oort.ParseSecrets("c,d")
+			c.Static = []string{other.url}
+		}})
+		eventually(t, func() bool { return n.cloud.Peers()[0].State == oort.Refused }, func() string { return "not refused" })
+		if got := other.metric("halley_oort_refused_total", "secret"); got < 3 {
+			t.Errorf("gave up after %v of its 3 secrets", got)
+		}
+	})
 }
 
 func TestNameIsWithheldFromCometDAlone(t *testing.T) {
@@ -187,7 +199,8 @@ func TestNameIsWithheldFromCometDAlone(t *testing.T) {
 		"CometD": {hidden: []string{bayeux.ExtReceived}, want: []string{"/a/b.c 1"}, denied: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
 				m, link := newMembers(), &meddler{keys: tt.hidden}
 				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dial})
 				m.set(a, b)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -22,10 +21,10 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// gossiping starts a comet that gossips, and that steps back soon. It returns its gossip address too.
+// gossiping starts a comet that gossips. It returns its gossip address too.
 func gossiping(t *testing.T, name string, p plan, join ...string) (*node, string) {
 	t.Helper()
-	p.addr = testenv.Addr(t)
+	p.addr = "localhost:" + testenv.Port(t)
 	cfg := cluster.DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role, cfg.Bind, cfg.Join = name, "tag", cluster.RoleComet, "127.0.0.1:0", join
 	cfg.URL = "http://" + p.addr + "/cometd"
@@ -36,7 +35,7 @@ func gossiping(t *testing.T, name string, p plan, join ...string) (*node, string
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(t.Context()))
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(testenv.Context(t)))
 	done := make(chan error, 1)
 	go func() { done <- gossip.Run(ctx) }()
 	t.Cleanup(func() { cancel(cluster.ErrVanish); <-done })
@@ -46,11 +45,7 @@ func gossiping(t *testing.T, name string, p plan, join ...string) (*node, string
 		done <- err
 		t.Fatal(err)
 	}
-	change := p.change
-	p.members, p.change = gossip, func(c *oort.Config) {
-		c.StepBackAfter = 400 * time.Millisecond
-		change(c)
-	}
+	p.members = gossip
 	return start(t, p), gossip.Addr()
 }
 
@@ -77,41 +72,45 @@ func (n *node) shows(line string) {
 
 func TestWrongSecretStepsBack(t *testing.T) {
 	t.Parallel()
-	bad, seed := gossiping(t, "a", plan{change: func(c *oort.Config) { c.Secret = "wrong" }})
-	b, _ := gossiping(t, "b", plan{change: func(*oort.Config) {}}, seed)
-	c, _ := gossiping(t, "c", plan{change: func(*oort.Config) {}}, seed)
-	const why = " (it refuses the handshake; is the Oort secret the same?)"
-	bad.stands("cut off from the cluster: cannot reach b" + why + ", c" + why)
-	bad.shows("halley_oort_cut_off 1")
-	b.shows(`halley_oort_unreachable{comet="a",reason="refused"} 1`)
-	b.stands("<nil>")
-	c.stands("<nil>")
+	testenv.Run(t, func(t *testing.T) {
+		bad, seed := gossiping(t, "a", plan{change: func(c *oort.Config) { c.Secret = "wrong" }})
+		b, _ := gossiping(t, "b", plan{}, seed)
+		c, _ := gossiping(t, "c", plan{}, seed)
+		const why = " (it refuses the handshake; is the Oort secret the same?)"
+		bad.stands("cut off from the cluster: cannot reach b" + why + ", c" + why)
+		bad.shows("halley_oort_cut_off 1")
+		b.shows(`halley_oort_unreachable{comet="a",reason="refused"} 1`)
+		b.stands("<nil>")
+		c.stands("<nil>")
+	})
 }
 
 // The older comet steps back, because balancers may not trust its certificate either.
 func TestUntrustedCometStepsBackUntilItIsTrusted(t *testing.T) {
 	t.Parallel()
-	old, renewed := tlstest.New(t), tlstest.New(t)
-	trusting := func(a *tlstest.Authority) *tls.Config {
-		cfg, err := tlsfiles.Client(a.File)
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		old, renewed := tlstest.New(t), tlstest.New(t)
+		trusting := func(a *tlstest.Authority) *tls.Config {
+			cfg, err := tlsfiles.Client(a.File)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return cfg
 		}
-		return cfg
-	}
-	var trust atomic.Pointer[tls.Config]
-	trust.Store(trusting(old))
-	a, seed := gossiping(t, "a", secure(t, nil, renewed, renewed, zap.NewNop()))
-	p := secure(t, nil, renewed, renewed, zap.NewNop())
-	p.change = func(c *oort.Config) { c.GetTLS = trust.Load }
-	b, _ := gossiping(t, "b", p, seed)
-	a.stands("cut off from the cluster: cannot reach b (it does not link back; its log says why)")
-	b.shows(`halley_oort_unreachable{comet="a",reason="certificate"} 1`)
-	b.stands("<nil>")
+		var trust atomic.Pointer[tls.Config]
+		trust.Store(trusting(old))
+		a, seed := gossiping(t, "a", secure(t, nil, renewed, renewed, zap.NewNop()))
+		p := secure(t, nil, renewed, renewed, zap.NewNop())
+		p.change = func(c *oort.Config) { c.GetTLS = trust.Load }
+		b, _ := gossiping(t, "b", p, seed)
+		a.stands("cut off from the cluster: cannot reach b (it does not link back; its log says why)")
+		b.shows(`halley_oort_unreachable{comet="a",reason="certificate"} 1`)
+		b.stands("<nil>")
 
-	trust.Store(trusting(renewed))
-	a.stands("<nil>")
-	a.shows("halley_oort_cut_off 0")
-	mesh(t, a, b)
-	a.user(t) // its handshake is taken again
+		trust.Store(trusting(renewed))
+		a.stands("<nil>")
+		a.shows("halley_oort_cut_off 0")
+		mesh(t, a, b)
+		a.user(t) // its handshake is taken again
+	})
 }
