@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
+	testenv.SideBySide()
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -59,6 +60,8 @@ func TestRealSockets(t *testing.T) {
 			defer srv.Close()
 			cfg := DefaultConfig(srv.URL + "/cometd")
 			cfg.Transports = []Transport{c.via}
+			cfg.MaxNetworkDelay = time.Hour
+			cfg.DisconnectTimeout = time.Hour
 			connected := make(chan struct{})
 			cfg.OnConnect = func() { close(connected) }
 			client, err := New(cfg)
@@ -85,21 +88,23 @@ func TestRealSockets(t *testing.T) {
 }
 
 func TestUntrustedCertificate(t *testing.T) {
-	srv := httptest.NewUnstartedServer(nil)
-	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
-	srv.StartTLS()
-	defer srv.Close()
-	// The certificate is trusted, but for other names.
-	cfg := DefaultConfig(strings.Replace(srv.URL, "127.0.0.1", "localhost", 1))
-	cfg.Transports = []Transport{WebSocket}
-	client, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = client.dialSocket(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "x509") {
-		t.Errorf("%v", err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		srv := testenv.Unstarted(t, nil)
+		srv.Config.ErrorLog = log.New(io.Discard, "", 0)
+		srv.StartTLS()
+		// The certificate is trusted, but for other names.
+		cfg := DefaultConfig(strings.Replace(srv.URL, "127.0.0.1", "localhost", 1))
+		cfg.Dial = testenv.Dialer(t)
+		cfg.Transports = []Transport{WebSocket}
+		client, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = client.dialSocket(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "x509") {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 func TestValidateReportsAll(t *testing.T) {

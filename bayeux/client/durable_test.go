@@ -12,8 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/bayeux/resume"
@@ -38,14 +36,13 @@ type stage struct {
 	conns []net.Conn
 }
 
+// onStage runs a test over each transport.
 func onStage(t *testing.T, test func(*stage)) {
 	t.Parallel()
-	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
 	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 		t.Run(string(transport), func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
-				s := &stage{T: t, transport: transport, network: memnet.New(0), log: memstore.New(), stop: func() {}}
+				s := &stage{T: t, transport: transport, network: testenv.Network(t), log: memstore.New(), stop: func() {}}
 				s.replaceComet()
 				t.Cleanup(func() { s.stop() })
 				test(s)
