@@ -8,7 +8,8 @@ import (
 
 // The check that the other tests rely on finds what is broken on purpose.
 func TestConsistencyCheck(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	idle, held := s.connect(), s.connect()
 	idle.ask("/1")
 	idle.hear("/1")

@@ -34,6 +34,7 @@ func lingerIn(t *testing.T, pool *Pool, ended chan<- waited) net.Conn {
 
 // Only so many connections wait in a goroutine, and only so long. The others are parked at once.
 func TestLingeringIsLimited(t *testing.T) {
+	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		pool, ended := New(nil), make(chan waited)
 		for range maxLingering {
@@ -54,6 +55,5 @@ func TestLingeringIsLimited(t *testing.T) {
 		if w := <-ended; w != (waited{}) {
 			t.Errorf("with a request, when there is room again: %+v", w)
 		}
-		time.Sleep(lingerTime)
 	})
 }

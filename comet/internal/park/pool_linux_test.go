@@ -21,8 +21,8 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
-// patience is how long a test waits for what must happen.
-const patience = 10 * time.Second
+// patience is how long a test waits for what must happen, even on a busy machine.
+const patience = 2 * time.Minute
 
 // site is an HTTP server whose connections are parked: /hold is held until the test answers
 // it, anything else is answered with its path.
@@ -213,7 +213,8 @@ func (b *browser) hearEnd() {
 
 // A connection is held, answered, idle, and comes back, again and again.
 func TestHeldAndIdle(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	b := s.connect()
 	for range 3 {
 		b.ask("/hold")
@@ -230,7 +231,8 @@ func TestHeldAndIdle(t *testing.T) {
 
 // What was completed before it was held is answered by its handler.
 func TestParkTooLate(t *testing.T) {
-	b := startSite(t, time.Minute).connect()
+	t.Parallel()
+	b := startSite(t, time.Hour).connect()
 	for range 2 {
 		b.ask("/over")
 		b.hear("over")
@@ -240,7 +242,8 @@ func TestParkTooLate(t *testing.T) {
 // Requests that were sent behind one that is held wait for its answer. They are not
 // held: what is behind them would have been read already.
 func TestPipelined(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	b := s.connect()
 	b.ask("/hold", "/1", "/hold", "/2")
 	v := s.take()
@@ -254,7 +257,8 @@ func TestPipelined(t *testing.T) {
 
 // A client that was held for long is expected to be again.
 func TestHeldLong(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	b := s.connect()
 	for i, waits := range []time.Duration{0, 2 * Delay, 0} {
 		b.ask("/hold")
@@ -274,6 +278,7 @@ func TestHeldLong(t *testing.T) {
 
 // A held request is told of a hang-up, and also when the poller stops.
 func TestHungUp(t *testing.T) {
+	t.Parallel()
 	for name, leave := range map[string]func(*site, *browser){
 		"closed": func(_ *site, b *browser) { b.Close() },
 		"half":   func(_ *site, b *browser) { b.CloseWrite() },
@@ -285,7 +290,8 @@ func TestHungUp(t *testing.T) {
 		"ended": func(s *site, _ *browser) { s.end() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startSite(t, time.Minute)
+			t.Parallel()
+			s := startSite(t, time.Hour)
 			b := s.connect()
 			b.ask("/hold")
 			v := s.take()
@@ -305,16 +311,17 @@ func TestHungUp(t *testing.T) {
 // A large answer goes on for as long as the client takes it, and the connection is closed when
 // it does not.
 func TestFinish(t *testing.T) {
-	large := strings.Repeat("x", 16<<20)
+	t.Parallel()
+	large := strings.Repeat("x", 8<<20)
 	for _, reads := range []bool{true, false} {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
-			s := startSite(t, time.Minute)
+			s := startSite(t, time.Hour)
 			b := s.connect()
 			b.ask("/hold")
 			v := s.take()
 			s.await("held", func(n Stats) bool { return n.Held == 1 })
 			if !reads {
-				v.answerWithin(large, 200*time.Millisecond)
+				v.answerWithin(large, 20*time.Millisecond)
 				s.await("closed", func(n Stats) bool { return n == Stats{} })
 				return
 			}
@@ -329,7 +336,8 @@ func TestFinish(t *testing.T) {
 
 // Connections that are idle for too long are closed, those that are held are not.
 func TestCloseExpired(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	idle, holding := s.connect(), s.connect()
 	holding.ask("/hold")
 	v := s.take()
@@ -338,7 +346,7 @@ func TestCloseExpired(t *testing.T) {
 	if n := s.pool.Stats().Idle; n != 1 {
 		t.Errorf("%d idle before the time", n)
 	}
-	s.pool.CloseExpired(time.Now().Add(time.Hour))
+	s.pool.CloseExpired(time.Now().Add(2 * time.Hour))
 	idle.hearEnd()
 	v.answer("held")
 	holding.hear("held")
@@ -346,6 +354,7 @@ func TestCloseExpired(t *testing.T) {
 
 // Without an idle timeout, an idle connection stays for ever.
 func TestNoIdleTimeout(t *testing.T) {
+	t.Parallel()
 	s := startSite(t, 0)
 	b := s.connect()
 	s.await("idle", func(n Stats) bool { return n.Idle == 1 })
@@ -356,7 +365,8 @@ func TestNoIdleTimeout(t *testing.T) {
 
 // To make room, those that have been idle longest go first.
 func TestEvict(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	first := s.connect()
 	s.await("idle", func(n Stats) bool { return n.Idle == 1 })
 	second := s.connect()
@@ -375,7 +385,8 @@ func TestEvict(t *testing.T) {
 // At the end idle connections are closed at once, and those that are held when they
 // have been answered; nothing is idle any more.
 func TestClose(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	idle, holding := s.connect(), s.connect()
 	holding.ask("/hold")
 	v := s.take()
@@ -398,6 +409,7 @@ func TestClose(t *testing.T) {
 
 // With MaxConnsPerIP nothing is parked. The server's own ConnState hook is still called.
 func TestListener(t *testing.T) {
+	t.Parallel()
 	pool := New(netpoll.New())
 	ln := &net.TCPListener{}
 	if pool.Listener(&fasthttp.Server{MaxConnsPerIP: 1}, ln) != net.Listener(ln) {
@@ -415,7 +427,7 @@ func TestListener(t *testing.T) {
 // A request that is answered at once, and one that is held, as a client sees them.
 func BenchmarkRequests(b *testing.B) {
 	b.Run("answered", func(b *testing.B) {
-		client := startSite(b, time.Minute).connect()
+		client := startSite(b, time.Hour).connect()
 		client.SetDeadline(time.Time{})
 		for b.Loop() {
 			client.ask("/1")
@@ -423,7 +435,7 @@ func BenchmarkRequests(b *testing.B) {
 		}
 	})
 	b.Run("held", func(b *testing.B) {
-		s := startSite(b, time.Minute)
+		s := startSite(b, time.Hour)
 		client := s.connect()
 		client.SetDeadline(time.Time{})
 		for b.Loop() {

@@ -17,6 +17,7 @@ import (
 func overTLS(t testing.TB) bool { return strings.HasPrefix(t.Name(), "TestOverTLS/") }
 
 func TestOverTLS(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]func(*testing.T){
 		"held and idle": TestHeldAndIdle,
 		"park too late": TestParkTooLate,
@@ -60,7 +61,8 @@ func (g *gate) Write(p []byte) (int, error) {
 
 // A partial TLS record holds no goroutine, and does not reset the idle timeout.
 func testPartOfARecord(t *testing.T) {
-	s := startSite(t, time.Minute)
+	t.Parallel()
+	s := startSite(t, time.Hour)
 	under, err := net.Dial("tcp4", s.under)
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +104,7 @@ func testPartOfARecord(t *testing.T) {
 			t.Error("it counts as idle since the last piece came")
 		}
 		if ends {
-			since(-time.Hour)
+			since(-2 * time.Hour)
 			send(g.kept[20:30])
 			s.await("closed", func(n Stats) bool { return n == Stats{} })
 			return

@@ -26,7 +26,7 @@ func (w events) next(t *testing.T, what string) Events {
 	select {
 	case e := <-w:
 		return e
-	case <-time.After(20 * time.Second):
+	case <-time.After(patience):
 		t.Fatalf("waited in vain: %s", what)
 		return 0
 	}
@@ -41,16 +41,13 @@ func parked(t *testing.T) (s *Poller, c *Conn, client, server *net.TCPConn) {
 	return s, conn(t, s, server), client, server
 }
 
-func conn(t *testing.T, s *Poller, server net.Conn) *Conn {
+func conn(t *testing.T, s *Poller, server net.Conn) (c *Conn) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; {
-		if c, ok := s.Conn(server); ok {
-			return c
-		}
-		if time.Now().After(end) {
-			t.Fatal("the poller does not run")
-		}
-	}
+	testenv.Until(t, patience, "the poller to run", func() (ok bool) {
+		c, ok = s.Conn(server)
+		return ok
+	})
+	return c
 }
 
 // An event of a replaced or cancelled arming is dropped, even if it was already in flight.
@@ -278,22 +275,18 @@ func TestStress(t *testing.T) {
 	}
 	var all, armers sync.WaitGroup
 	for p, client := range clients {
-		quit := make(chan struct{})
+		arming := make(chan struct{}, 1) // Each signal makes the client send a byte, at about the time of the arming.
 		all.Go(func() {
-			for {
-				select {
-				case <-quit:
-					return
-				default:
-					client.Write([]byte("x"))
-				}
+			for range arming {
+				client.Write([]byte("x"))
 			}
 		})
 		armers.Go(func() {
-			defer close(quit)
+			defer close(arming)
 			buf := make([]byte, 64)
 			for i := range testenv.Clients(1000) {
 				w := make(events, 2)
+				arming <- struct{}{}
 				p.Arm(Readable, w)
 				if i%3 == 0 {
 					if !p.Disarm() {

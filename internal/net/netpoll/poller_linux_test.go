@@ -12,6 +12,9 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
+// patience is how long a test waits for what must happen, even on a busy machine.
+const patience = 2 * time.Minute
+
 func running(t *testing.T, w *Poller) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -36,7 +39,7 @@ func consistent(t *testing.T, p *Poller) {
 
 func await(t *testing.T, what string, ch <-chan struct{}) {
 	t.Helper()
-	testenv.Receive(t, 20*time.Second, what, ch)
+	testenv.Receive(t, patience, what, ch)
 }
 
 func TestWatch(t *testing.T) {

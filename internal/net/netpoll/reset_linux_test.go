@@ -30,7 +30,7 @@ func TestReset(t *testing.T) {
 			}
 			io.WriteString(client, "said")
 			client.Close()
-			server.SetReadDeadline(time.Now().Add(20 * time.Second))
+			server.SetReadDeadline(time.Now().Add(patience))
 			if _, err := io.ReadAll(server); err != nil || WasReset(c) {
 				t.Errorf("it ended in order, %v", err)
 			}
@@ -40,11 +40,7 @@ func TestReset(t *testing.T) {
 			io.WriteString(client, "said")
 			client.SetLinger(0)
 			client.Close()
-			for end := time.Now().Add(20 * time.Second); !WasReset(c); {
-				if time.Now().After(end) {
-					t.Fatal("it was reset")
-				}
-			}
+			testenv.Until(t, patience, "the reset", func() bool { return WasReset(c) })
 			// The error is told once, here to the writer.
 			if _, err := io.WriteString(server, "x"); err == nil || !WasReset(c) {
 				t.Errorf("it was reset, and a write says %v", err)

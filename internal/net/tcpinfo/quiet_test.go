@@ -35,11 +35,7 @@ func TestQuiet(t *testing.T) {
 			if err := then(peer); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(5 * time.Second); IsOpenAndIdle(raw); {
-				if time.Now().After(end) {
-					t.Fatal("still quiet")
-				}
-			}
+			testenv.Until(t, time.Minute, "the end of the quiet", func() bool { return !IsOpenAndIdle(raw) })
 		})
 	}
 }

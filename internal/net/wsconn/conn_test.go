@@ -7,7 +7,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"reflect"
 	"slices"
@@ -104,45 +103,42 @@ func TestReadAndAnswer(t *testing.T) {
 
 // Another implementation echoes messages of all sizes, which several goroutines write at once.
 func TestEchoOfAnotherImplementation(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		peer, err := (&websocket.Upgrader{}).Upgrade(w, r, nil)
+	testenv.Run(t, func(t *testing.T) {
+		server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			peer, err := (&websocket.Upgrader{}).Upgrade(w, r, nil)
+			if err != nil {
+				return
+			}
+			defer peer.Close()
+			for kind, p, err := peer.ReadMessage(); err == nil; kind, p, err = peer.ReadMessage() {
+				peer.WriteMessage(kind, p)
+			}
+		}))
+		nc := testenv.Dial(t, server.Listener.Addr().String())
+		conn, _, err := Upgrade(nc, request(t.Context(), t, nil), Limits{ReadBuffer: 256, MaxMessage: math.MaxInt64})
 		if err != nil {
-			return
+			t.Fatal(err)
 		}
-		defer peer.Close()
-		for kind, p, err := peer.ReadMessage(); err == nil; kind, p, err = peer.ReadMessage() {
-			peer.WriteMessage(kind, p)
+		var writers sync.WaitGroup
+		missing := map[string]bool{}
+		for _, size := range []int{0, 125, 126, 252, 253, 65535, 65536, maxRead, 3*maxRead + 1} {
+			text := strings.Repeat("1234567", size/7+1)[:size]
+			missing[text] = true
+			writers.Go(func() { conn.Write(wsframe.OpText, []byte(text), later()) })
 		}
-	}))
-	defer server.Close()
-	nc, err := net.Dial("tcp", server.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	conn, _, err := Upgrade(nc, request(t.Context(), t, nil), Limits{ReadBuffer: 256, MaxMessage: math.MaxInt64})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var writers sync.WaitGroup
-	missing := map[string]bool{}
-	for _, size := range []int{0, 125, 126, 252, 253, 65535, 65536, maxRead, 3*maxRead + 1} {
-		text := strings.Repeat("1234567", size/7+1)[:size]
-		missing[text] = true
-		writers.Go(func() { conn.Write(wsframe.OpText, []byte(text), later()) })
-	}
-	for len(missing) > 0 {
-		text, err := read(conn)
-		if err != nil || !missing[text] {
-			t.Fatalf("%d bytes, %v", len(text), err)
+		for len(missing) > 0 {
+			text, err := read(conn)
+			if err != nil || !missing[text] {
+				t.Fatalf("%d bytes, %v", len(text), err)
+			}
+			delete(missing, text)
 		}
-		delete(missing, text)
-	}
-	writers.Wait()
-	conn.WriteClose(wsframe.Normal, "done", later())
-	if _, err := read(conn); err == nil || err.Error() != "closed with 1000" {
-		t.Errorf("the end: %v", err)
-	}
+		writers.Wait()
+		conn.WriteClose(wsframe.Normal, "done", later())
+		if _, err := read(conn); err == nil || err.Error() != "closed with 1000" {
+			t.Errorf("the end: %v", err)
+		}
+	})
 }
 
 func TestClientMasksVary(t *testing.T) {
