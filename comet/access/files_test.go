@@ -8,6 +8,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestSecondDocumentOfRulesGrantsNothingAndIsReported(t *testing.T) {
@@ -41,7 +43,8 @@ func TestKeyFileIsReadWholeOrRefused(t *testing.T) {
 }
 
 func TestKeySetIsReadAlikeFromFileAndURL(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		keys, token := keyPair(t, "1")
 		utf16 := strings.Join(strings.Split(keys, ""), "\x00") + "\x00"
 		for _, text := range []string{"\ufeff" + keys, utf16, "\xff\xfe" + utf16} {

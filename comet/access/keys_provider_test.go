@@ -20,6 +20,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // issuer stands in for an identity provider, without a network.
@@ -77,7 +78,8 @@ func (g *guarded) answers(token, want string) {
 func TestKeysRotate(t *testing.T) {
 	for _, kids := range [][2]string{{"1", "2"}, {"same", "same"}, {"", ""}} {
 		t.Run(kids[1], func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
 				oldKeys, oldToken := keyPair(t, kids[0])
 				newKeys, newToken := keyPair(t, kids[1])
 				_, forged := keyPair(t, kids[1])
@@ -101,7 +103,8 @@ func TestKeysRotate(t *testing.T) {
 }
 
 func TestWithdrawnKeyStopsWorking(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		keys, token := keyPair(t, "1")
 		others, _ := keyPair(t, "2")
 		for _, then := range []string{others, `{"keys":[]}`} {
@@ -115,7 +118,8 @@ func TestWithdrawnKeyStopsWorking(t *testing.T) {
 }
 
 func TestStrangersCauseFewFetches(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		keys, token := keyPair(t, "1")
 		g, i := guardByURL(t, keys)
 		for n := range 60 {
@@ -131,7 +135,8 @@ func TestStrangersCauseFewFetches(t *testing.T) {
 }
 
 func TestProviderAway(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		keys, token := keyPair(t, "1")
 		_, unknown := keyPair(t, "2")
 		g, i := guardByURL(t, "hang")

@@ -53,7 +53,8 @@ func TestRotationOfTheDocumentation(t *testing.T) {
 	testenv.Need(t, "python")
 	testenv.Need(t, "openssl")
 	script, steps := rotationSnippets(t)
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		dir := filepath.Dir(file(t, "jwks.py", []byte(script)))
 		secretFile, keySet := filepath.Join(dir, "secret.txt"), filepath.Join(dir, "keys.json")
 		runStep := func(number int) {
@@ -149,7 +150,8 @@ func TestTwoSecretsWithKeyIDs(t *testing.T) {
 }
 
 func TestSecretWithSeveralLinesIsUsedWholeWithAWarning(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		line := string(secret)
 		path := file(t, "secret.txt", []byte(line+"\n"+line+"\n"))
 		g := guard(t, func(c *Config) { c.SecretFile = path })

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // post sends one message as a balancer would for the client 203.0.113.7, and returns the reply.
@@ -38,7 +39,8 @@ func (g *guarded) handshake(token string) bayeux.Message {
 }
 
 func TestRefusalsAreLogged(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) {
 			c.KeyFile = file(t, "ec.pem", ecPublic)
 			c.RulesFile = file(t, "rules.yaml", []byte(`rules: [{channel: "/user/{sub}", allow: [subscribe]}]`))
@@ -72,7 +74,8 @@ func TestRefusalsAreLogged(t *testing.T) {
 }
 
 func TestRefusalsNameTheUserClaim(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) {
 			c.KeyFile, c.UserClaim = file(t, "ec.pem", ecPublic), "account.id"
 			c.RulesFile = file(t, "rules.yaml", []byte(`rules: [{channel: /news, who: anyone, allow: [subscribe]}]`))
@@ -87,7 +90,8 @@ func TestRefusalsNameTheUserClaim(t *testing.T) {
 }
 
 func TestClaimsWithoutAChannelAreLogged(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) {
 			c.KeyFile = file(t, "ec.pem", ecPublic)
 			c.RulesFile = file(t, "rules.yaml", []byte(`rules: [{channel: "/user/{sub}", allow: subscribe}, {channel: "/projects/{id}", allow: publish}]`))
@@ -105,7 +109,8 @@ func TestClaimsWithoutAChannelAreLogged(t *testing.T) {
 }
 
 func TestBlankAfterASecretIsLoggedAndKept(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		secret := []byte(strings.Repeat("s", 32) + " ")
 		g := guard(t, func(c *Config) { c.SecretFile = file(t, "secret", secret) })
 		g.answers(sign(t, jwt.SigningMethodHS256, secret, withClaims(nil), nil), "in")

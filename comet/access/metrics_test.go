@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func (g *guarded) expectReloadSuccess(when, file string, want int) {
@@ -20,7 +22,8 @@ func (g *guarded) expectReloadSuccess(when, file string, want int) {
 }
 
 func TestFailedReloadShowsUntilTheFileIsUsable(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		const rules = "rules: [{channel: /a, allow: [publish], who: anyone}]"
 		keyPath, rulePath := file(t, "keys", ecPublic), file(t, "rules", []byte(rules))
 		for _, c := range []struct {
@@ -47,7 +50,8 @@ func TestFailedReloadShowsUntilTheFileIsUsable(t *testing.T) {
 }
 
 func TestFailedFetchShowsUntilTheProviderIsBack(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		keys, _ := keyPair(t, "1")
 		g, provider := guardByURL(t, keys)
 		g.expectReloadSuccess("at the start", "keys", 1)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -47,14 +46,6 @@ func file(t *testing.T, name string, data []byte) string {
 	return path
 }
 
-// inVirtualTime runs a test in a bubble, which guard needs.
-func inVirtualTime(t *testing.T, test func(*testing.T)) {
-	t.Helper()
-	t.Parallel()
-	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Run(t, test)
-}
-
 func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarded {
 	t.Helper()
 	core, logged := observer.New(zap.InfoLevel)
@@ -75,9 +66,10 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 		t.Fatal(err)
 	}
 	policy.Install(server)
-	network := memnet.New(time.Millisecond)
+	network := testenv.Network(t)
+	network.SetLatency(time.Millisecond)
 	host := network.Host("comet")
-	ln, err := host.Listen(host.Addr(80))
+	ln, err := host.Listen(host.Addr(0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +84,6 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 				t.Error(err)
 			}
 		}
-		time.Sleep(time.Minute) // fasthttp's cleaner of workers sleeps on
 	})
 	return &guarded{t: t, policy: policy, url: "http://" + ln.Addr().String() + "/cometd", clients: network.Host("clients"), logged: logged}
 }
@@ -169,7 +160,8 @@ func token(t *testing.T, more jwt.MapClaims) string {
 }
 
 func TestWhereTokensAreFound(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) { c.KeyFile = file(t, "ec.pem", ecPublic) })
 		good := token(t, nil)
 		bad := sign(t, jwt.SigningMethodES256, mustEC(), withClaims(nil), nil)
@@ -203,7 +195,8 @@ func TestWhereTokensAreFound(t *testing.T) {
 }
 
 func TestAnonymous(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) { c.KeyFile, c.Anonymous = file(t, "ec.pem", ecPublic), true })
 		g.visit(client.LongPolling, nil, "").in()
 		g.visit(client.LongPolling, nil, "Bearer "+token(t, nil)).in()
@@ -212,7 +205,8 @@ func TestAnonymous(t *testing.T) {
 }
 
 func TestRulesAreAsked(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		path := file(t, "rules.yaml", []byte(exampleRules))
 		g := guard(t, func(c *Config) { c.KeyFile, c.Anonymous, c.RulesFile = file(t, "ec.pem", ecPublic), true, path })
 		ann := g.visit(client.WebSocket, nil, "Bearer "+token(t, nil))
@@ -258,7 +252,8 @@ func TestRulesAreAsked(t *testing.T) {
 // When its token expires, a client is told to handshake; with a new token it is in
 // again, with the old one it is refused.
 func TestExpiredTokensEndSessions(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		g := guard(t, func(c *Config) { c.KeyFile, c.Leeway = file(t, "ec.pem", ecPublic), 0 })
 		for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 			tokens := []string{token(t, jwt.MapClaims{"exp": time.Now().Add(4 * time.Second).Unix()}), token(t, nil)}
@@ -351,7 +346,8 @@ func TestKeysAsTheyAreSaved(t *testing.T) {
 }
 
 func TestKeysAreReadAgain(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		path := file(t, "keys.pem", ecPublic)
 		g := guard(t, func(c *Config) { c.KeyFile = path })
 		before := g.visit(client.LongPolling, nil, "Bearer "+token(t, nil))

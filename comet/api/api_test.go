@@ -25,38 +25,40 @@ func TestValidate(t *testing.T) {
 
 func TestBothHandlersGuard(t *testing.T) {
 	t.Parallel()
-	f := start(t)
-	id, body := f.session("", "/a"), message("/a", "1")
-	for _, f.via = range []http.Handler{f.API, f.server} {
-		for _, header := range []string{"X: y", "Authorization: Bearer", "Authorization: " + token, "Authorization: Basic " + token, bearer + "0", bearer + "," + nextToken} {
-			got := f.send("POST", Prefix+"publish", body, header)
-			f.want(got, 401, `{"error":"unauthorized"}`)
-			if got.header.Get("WWW-Authenticate") != "Bearer" {
-				t.Errorf("%v", got)
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t)
+		id, body := f.session("", "/a"), message("/a", "1")
+		for _, f.via = range []http.Handler{f.API, f.server} {
+			for _, header := range []string{"X: y", "Authorization: Bearer", "Authorization: " + token, "Authorization: Basic " + token, bearer + "0", bearer + "," + nextToken} {
+				got := f.send("POST", Prefix+"publish", body, header)
+				f.want(got, 401, `{"error":"unauthorized"}`)
+				if got.header.Get("WWW-Authenticate") != "Bearer" {
+					t.Errorf("%v", got)
+				}
 			}
-		}
-		for _, header := range []string{"Origin: http://example.com", "Origin: null", "Sec-Fetch-Site: same-origin"} {
-			f.want(f.call("POST", "publish", body, header), 403, `{"error":"browser"}`)
-		}
-		f.want(f.call("POST", "publish", body+strings.Repeat(" ", f.server.MaxMessageSize())), 413, `{"error":"too_large"}`)
-		for _, path := range []string{"", "publish/", "users", "users/a/b"} {
-			f.want(f.call("GET", path, ""), 404, `{"error":"not_found"}`)
-		}
-		for path, allow := range map[string]string{"publish": "POST", "history": "GET", "users/a": "GET, DELETE"} {
-			got := f.call("PUT", path, body)
-			f.want(got, 405, `{"error":"method_not_allowed"}`)
-			if got.header.Get("Allow") != allow {
-				t.Errorf("%v", got)
+			for _, header := range []string{"Origin: http://example.com", "Origin: null", "Sec-Fetch-Site: same-origin"} {
+				f.want(f.call("POST", "publish", body, header), 403, `{"error":"browser"}`)
 			}
+			f.want(f.call("POST", "publish", body+strings.Repeat(" ", f.server.MaxMessageSize())), 413, `{"error":"too_large"}`)
+			for _, path := range []string{"", "publish/", "users", "users/a/b"} {
+				f.want(f.call("GET", path, ""), 404, `{"error":"not_found"}`)
+			}
+			for path, allow := range map[string]string{"publish": "POST", "history": "GET", "users/a": "GET, DELETE"} {
+				got := f.call("PUT", path, body)
+				f.want(got, 405, `{"error":"method_not_allowed"}`)
+				if got.header.Get("Allow") != allow {
+					t.Errorf("%v", got)
+				}
+			}
+			f.received(id)
+			f.want(f.call("POST", "publish", body, "Sec-Fetch-Mode: cors"), 200, `{}`) // as Node's fetch
+			f.want(f.send("POST", Prefix+"publish", body, "Authorization: bearer "+nextToken), 200, `{}`)
+			f.received(id, body, body)
 		}
-		f.received(id)
-		f.want(f.call("POST", "publish", body, "Sec-Fetch-Mode: cors"), 200, `{}`) // as Node's fetch
-		f.want(f.send("POST", Prefix+"publish", body, "Authorization: bearer "+nextToken), 200, `{}`)
-		f.received(id, body, body)
-	}
-	if logged := fmt.Sprint(f.logs.All()); !strings.Contains(logged, "no valid token") || strings.Contains(logged, token) {
-		t.Errorf("the log: %s", logged)
-	}
+		if logged := fmt.Sprint(f.logs.All()); !strings.Contains(logged, "no valid token") || strings.Contains(logged, token) {
+			t.Errorf("the log: %s", logged)
+		}
+	})
 }
 
 // offer returns what a balancer's check learns.

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -18,8 +17,6 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/internal/net/seam"
-	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -31,10 +28,7 @@ const (
 	odd       = "a \"b\" \\ c/d%2F?#\n\r\x00\u2028<é>日本語 😀"
 )
 
-func TestMain(m *testing.M) {
-	new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock, which must not happen in a bubble
-	testenv.Main(m)
-}
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // fixture is a running comet with the API, whose channels below /kept are durable.
 type fixture struct {
@@ -87,7 +81,7 @@ func start(tb testing.TB) *fixture {
 	f.Install()
 	f.via, f.logs = server, logs
 	var running sync.WaitGroup
-	ctx := seam.WithHost(tb.Context(), memnet.New(0).Host("alone")) // no epoll, which would stop a bubble's clock
+	ctx := testenv.Context(tb)
 	running.Go(func() { server.Run(ctx) })
 	running.Go(func() { users.Run(ctx) })
 	running.Go(func() { present.Run(ctx) })

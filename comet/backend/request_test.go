@@ -194,14 +194,13 @@ func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.T, *Client, *fake)) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		f := new(fake)
-		f.status.Store(int64(status))
-		f.delay.Store(int64(delay))
-		c := newClient(t, Config{URL: "https://app.example", Transport: f})
-		test(t, c, f)
+// startFake returns a client of a fake backend. It must be called in testenv.Run.
+func startFake(t *testing.T, status int, delay time.Duration) (*Client, *fake) {
+	f := new(fake)
+	f.status.Store(int64(status))
+	f.delay.Store(int64(delay))
+	c := newClient(t, Config{URL: "https://app.example", Transport: f})
+	t.Cleanup(func() {
 		time.Sleep(callTimeout) // for the requests that nobody waits for
 		c.permits.mu.Lock()
 		defer c.permits.mu.Unlock()
@@ -209,10 +208,13 @@ func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.
 			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
 		}
 	})
+	return c, f
 }
 
 func TestHerdIsBounded(t *testing.T) {
-	withFake(t, 200, 900*time.Millisecond, func(t *testing.T, c *Client, f *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, f := startFake(t, 200, 900*time.Millisecond)
 		var all sync.WaitGroup
 		var busy atomic.Int64
 		for i := range maxEntered + 10 {
@@ -237,7 +239,9 @@ func TestHerdIsBounded(t *testing.T) {
 }
 
 func TestOnePartyDelaysNoOther(t *testing.T) {
-	withFake(t, 200, time.Second, func(t *testing.T, c *Client, f *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, f := startFake(t, 200, time.Second)
 		var all sync.WaitGroup
 		defer all.Wait()
 		for range maxEntered {
@@ -255,7 +259,9 @@ func TestOnePartyDelaysNoOther(t *testing.T) {
 }
 
 func TestFewProbesWhileDown(t *testing.T) {
-	withFake(t, 503, 0, func(t *testing.T, c *Client, f *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, f := startFake(t, 503, 0)
 		for range 1000 {
 			time.Sleep(10 * time.Millisecond)
 			if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != "-" {
@@ -277,7 +283,9 @@ func TestFewProbesWhileDown(t *testing.T) {
 
 // A backend that is down gets only a few probes. When it recovers, all clients are served again.
 func TestCrowdSparesABackendThatIsDown(t *testing.T) {
-	withFake(t, 502, 0, func(t *testing.T, c *Client, f *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, f := startFake(t, 502, 0)
 		for i := range 1000 {
 			time.Sleep(10 * time.Millisecond)
 			_ = c.try(t.Context(), c.permits, fmt.Sprint(i))
@@ -296,7 +304,9 @@ func TestCrowdSparesABackendThatIsDown(t *testing.T) {
 }
 
 func TestAbandonedRequestsKeepTheirPlaces(t *testing.T) {
-	withFake(t, 200, 2*time.Second, func(t *testing.T, c *Client, _ *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, _ := startFake(t, 200, 2*time.Second)
 		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := c.try(impatient, c.permits, "ann"); !errors.Is(err, errAbandoned) || len(c.permits.running) != 1 {
@@ -318,7 +328,9 @@ func (p picky) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"hangs": time.Hour, "fails": 0} {
 		t.Run(name, func(t *testing.T) {
-			withFake(t, 200, 0, func(t *testing.T, c *Client, sound *fake) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				c, sound := startFake(t, 200, 0)
 				poisoned := new(fake)
 				poisoned.status.Store(http.StatusServiceUnavailable)
 				poisoned.delay.Store(int64(delay))
@@ -349,7 +361,9 @@ func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
 
 // After a failover, 500 users of one office come at once, and those who are turned away come again as Faye's client does.
 func TestOfficeBehindOneAddressGetsIn(t *testing.T) {
-	withFake(t, 200, 50*time.Millisecond, func(t *testing.T, c *Client, _ *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, _ := startFake(t, 200, 50*time.Millisecond)
 		start := time.Now()
 		var all sync.WaitGroup
 		for range 500 {
@@ -367,7 +381,9 @@ func TestOfficeBehindOneAddressGetsIn(t *testing.T) {
 }
 
 func TestSessionsOfOneAddressHoldBackNoOther(t *testing.T) {
-	withFake(t, 503, 0, func(t *testing.T, c *Client, f *fake) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, f := startFake(t, 503, 0)
 		for i := range 2 * maxSuspects {
 			_, _ = ask(t.Context(), c, question{c.permits, sender{"office", true, fmt.Sprint(i)}, "subscribe", "", false}, readPermission)
 		}

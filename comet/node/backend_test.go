@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -100,50 +98,45 @@ const (
 	fayeHello  = `{"channel":"/meta/handshake","supportedConnectionTypes":["in-process"]}`
 )
 
-func withApplication(t *testing.T, change func(*node.Config), test func(*application)) {
-	t.Parallel()
-	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Run(t, func(t *testing.T) {
-		network := memnet.New(time.Millisecond)
-		host := network.Host("comet")
-		ln, err := host.Listen(host.Addr(8081))
-		if err != nil {
-			t.Fatal(err)
+// newApplication runs a comet with a fake backend. It must be called in testenv.Run.
+func newApplication(t *testing.T, change func(*node.Config)) *application {
+	network := testenv.Network(t)
+	network.SetLatency(time.Millisecond)
+	host := network.Host("comet")
+	ln, err := host.Listen(host.Addr(8081))
+	if err != nil {
+		t.Fatal(err)
+	}
+	core, logged := observer.New(zap.DebugLevel)
+	a := &application{t: t, host: ln.Addr().String(), rules: filepath.Join(t.TempDir(), "rules.yaml"), browser: network.Host("browser"), logged: logged}
+	a.answers(200, isAnn, 0)
+	a.writeRules(`rules: [{channel: /a, allow: [publish], who: anyone}]`)
+	cfg := node.Config{Listener: ln, Log: zap.New(core), Access: new(access.DefaultConfig()), Backend: backend.Config{
+		URL: "https://app.example", Secret: "whsec_" + strings.Repeat("A", 32), Transport: a,
+		Cookie: "login", Channels: []string{"/service/**", "/service/open/help"},
+	}}
+	cfg.Access.RulesFile = a.rules
+	if change != nil {
+		change(&cfg)
+	}
+	if cfg.Backend.URL != "" {
+		a.writeRules(askingRules)
+	}
+	a.node, err = node.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error)
+	go func() { done <- a.node.Run(seam.WithHost(t.Context(), host)) }()
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Error(err)
 		}
-		core, logged := observer.New(zap.DebugLevel)
-		a := &application{t: t, host: ln.Addr().String(), rules: filepath.Join(t.TempDir(), "rules.yaml"), browser: network.Host("browser"), logged: logged}
-		a.answers(200, isAnn, 0)
-		a.writeRules(`rules: [{channel: /a, allow: [publish], who: anyone}]`)
-		cfg := node.Config{Listener: ln, Log: zap.New(core), Access: new(access.DefaultConfig()), Backend: backend.Config{
-			URL: "https://app.example", Secret: "whsec_" + strings.Repeat("A", 32), Transport: a,
-			Cookie: "login", Channels: []string{"/service/**", "/service/open/help"},
-		}}
-		cfg.Access.RulesFile = a.rules
-		if change != nil {
-			change(&cfg)
-		}
-		if cfg.Backend.URL != "" {
-			a.writeRules(askingRules)
-		}
-		a.node, err = node.New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(seam.WithHost(t.Context(), host))
-		done := make(chan error)
-		go func() { done <- a.node.Run(ctx) }()
-		defer func() {
-			cancel()
-			if err := <-done; err != nil {
-				t.Error(err)
-			}
-			time.Sleep(time.Minute) // fasthttp's cleaner of workers sleeps on
-		}()
-		test(a)
 		if text := fmt.Sprint(logged.All()); strings.Contains(text, "hunter2") {
 			t.Errorf("the log has the cookie: %s", text)
 		}
 	})
+	return a
 }
 
 func (a *application) writeRules(text string) {
@@ -206,7 +199,9 @@ func (v visit) publish(channel string) string {
 }
 
 func TestCookieGivesAUserUntilItExpires(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.UserClaim, c.Access.EndExpired = "mail", false }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.UserClaim, c.Access.EndExpired = "mail", false })
 		start := time.Now()
 		ann := a.login(hello)
 		a.post(ann.subscribe("/user/ann"), succeeded)
@@ -232,7 +227,9 @@ func TestTokenComesBeforeTheCookie(t *testing.T) {
 	if err := os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withApplication(t, func(c *node.Config) { c.Access.SecretFile = key }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.SecretFile = key })
 		a.post(`{"channel":"/meta/handshake","ext":{"token":"forged"}}`, "403::handshake_denied")
 		a.wasAsked()
 		a.login(hello)
@@ -240,7 +237,9 @@ func TestTokenComesBeforeTheCookie(t *testing.T) {
 }
 
 func TestCookieOfAForeignPageCountsForNothing(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		own, jsonp := "http://"+a.host, "?jsonp=f&message="+url.QueryEscape(hello)
 		for name, answer := range map[string]string{
 			"JSONP":                a.send(http.MethodGet, jsonp, "", a.header("")),
@@ -260,7 +259,9 @@ func TestCookieOfAForeignPageCountsForNothing(t *testing.T) {
 }
 
 func TestVisitorsAreAnonymous(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
 		replies, _ := bayeux.Parse([]byte(a.send(http.MethodPost, "", hello, a.header(""))))
 		a.post(visit(replies[0].ClientID).subscribe("/rooms/1"), succeeded)
 		a.wasAsked(`subscribe {"user":null,"channel":"/rooms/1"}`)
@@ -272,7 +273,9 @@ func TestVisitorsAreAnonymous(t *testing.T) {
 }
 
 func TestRulesAskTheBackend(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.post(ann.subscribe("/rooms/lobby"), succeeded)
 		a.post(ann.subscribe("/rooms/**"), "403:")
@@ -296,7 +299,9 @@ func TestRulesAskTheBackend(t *testing.T) {
 }
 
 func TestAskNeedsABackend(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Backend = backend.Config{} }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Backend = backend.Config{} })
 		const want = "rule 1: ask: there is no backend"
 		a.writeRules(askingRules)
 		time.Sleep(time.Minute)
@@ -315,7 +320,9 @@ func TestAskNeedsABackend(t *testing.T) {
 }
 
 func TestUnavailableBackendSendsClientsRound(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		for handshake, want := range map[string][2]string{
 			hello:     {"403:backend_unavailable:subscribe_denied", `"reconnect":"handshake"`},
 			fayeHello: {succeeded, `"reconnect":"retry"`},
@@ -345,7 +352,9 @@ func TestUnavailableBackendSendsClientsRound(t *testing.T) {
 }
 
 func TestSlowBatchEndsBeforeTheClientGivesUp(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.answers(200, isAnn, 2*time.Second)
 		start := time.Now()
@@ -358,7 +367,9 @@ func TestSlowBatchEndsBeforeTheClientGivesUp(t *testing.T) {
 
 // Five times as many subscribes come as the backend can answer. It must not work for sessions that are then ended.
 func TestHerdFinishesTheSessionsThatItBegins(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
 		a.answers(200, isAnn, 900*time.Millisecond)
 		var all sync.WaitGroup
 		for i := range 200 {
@@ -377,7 +388,9 @@ func TestHerdFinishesTheSessionsThatItBegins(t *testing.T) {
 }
 
 func TestCallsAreAnsweredToTheCaller(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		const help = "/service/open/help"
 		ann, tab := a.login(hello), a.login(hello)
 		a.post(ann.publish("/service/closed"), "publish_denied")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const (
@@ -33,7 +34,9 @@ func (s socket) rest() string {
 }
 
 func TestConfirmedCallsOutliveTheirSession(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.answers(200, isAnn, time.Second)
 		a.post(ann.call(32) + fmt.Sprintf(`,{"channel":"/meta/disconnect","clientId":%q}`, ann))
@@ -44,7 +47,9 @@ func TestConfirmedCallsOutliveTheirSession(t *testing.T) {
 }
 
 func TestDrainWaitsForResults(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		poller, other, s := a.login(hello), a.login(hello), a.dial()
 		a.answers(200, isAnn, 3*time.Second)
 		s.say(other.call(6), succeeded)
@@ -61,7 +66,9 @@ func TestDrainWaitsForResults(t *testing.T) {
 }
 
 func TestBusyCallerIsDrained(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.answers(200, isAnn, 3*time.Second)
 		a.post(ann.call(1), succeeded)
@@ -74,7 +81,9 @@ func TestBusyCallerIsDrained(t *testing.T) {
 
 // The balancer waits for only so long. Calls that take longer still reach the backend.
 func TestMovedSocketGetsResultsOrFailures(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann, s := a.login(hello), a.dial()
 		a.answers(200, isAnn, 3*time.Second)
 		s.say(ann.call(20), succeeded)
@@ -88,7 +97,9 @@ func TestMovedSocketGetsResultsOrFailures(t *testing.T) {
 }
 
 func TestVisitorHasOneShareForAllSessions(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" })
 		a.answers(200, isAnn, time.Second)
 		confirmed := 0
 		for range 40 {
@@ -105,7 +116,9 @@ func TestVisitorHasOneShareForAllSessions(t *testing.T) {
 }
 
 func TestConfirmedCallsAreSentToASlowFailingBackend(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		tabs := []visit{a.login(hello), a.login(hello), a.login(hello), a.login(hello)}
 		a.answers(503, "", 3*time.Second)
 		for _, tab := range tabs {
@@ -117,7 +130,9 @@ func TestConfirmedCallsAreSentToASlowFailingBackend(t *testing.T) {
 }
 
 func TestOnlyTheFailingVisitorIsRefused(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" })
 		failing, neighbour := a.visitFrom(1), a.visitFrom(1)
 		a.answers(503, "", 0)
 		a.post(failing.call(5), succeeded)

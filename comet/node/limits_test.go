@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const overLimit = "429:publish_limit:too_many_requests"
@@ -23,7 +25,9 @@ func (a *application) publishesOnly(v visit, channel string, n int) {
 }
 
 func TestLimitIsForEachUserOrAddress(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		a.changeRules(`- {channel: /rooms/*, ask: [publish], who: anyone, limit: {messages: 3, per: 9s}}`)
 		a.publishesOnly(a.enter(tokenOf("ann", "", time.Hour)), "/rooms/1", 3)
 		again := a.enter(tokenOf("ann", "", time.Hour))
@@ -44,7 +48,9 @@ func TestLimitIsForEachUserOrAddress(t *testing.T) {
 }
 
 func TestLimitOutlastsAReload(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		a.changeRules(`- {channel: /a, allow: [publish], who: anyone, limit: {messages: 2, per: 1h}}`)
 		v := a.enter(tokenOf("ann", "", time.Hour))
 		a.post(v.publish("/a"), succeeded)
@@ -56,7 +62,9 @@ func TestLimitOutlastsAReload(t *testing.T) {
 }
 
 func TestLimitOfBytes(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		a.changeRules(`- {channel: /a, allow: [publish], who: anyone, limit: {bytes: 1000, per: 1h}}
 - {channel: /a, allow: [publish], claims: [{name: role, equals: staff}]}`)
 		v, staff := a.enter(tokenOf("ann", "", time.Hour)), a.enter(tokenOf("bob", "staff", time.Hour))
@@ -72,7 +80,9 @@ func TestLimitOfBytes(t *testing.T) {
 }
 
 func TestSenderIsAddedWhereARuleAsks(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		a.changeRules(`- {channel: /**, allow: [subscribe], who: anyone}
 - {channel: /plain, allow: [publish], who: anyone}
 - {channel: /plain, allow: [publish], sender: true, claims: [{name: role, equals: staff}]}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
@@ -70,7 +71,9 @@ func meanwhile(first, second func()) {
 }
 
 func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
 		for status, want := range map[int]string{200: succeeded, 503: "backend_unavailable"} {
 			a.answers(status, isAnn, 0)
 			s := a.dial()
@@ -94,7 +97,9 @@ func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
 }
 
 func TestLogoutCountsWhileTheBackendIsAsked(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann, early := a.login(hello), a.dial()
 		a.answers(200, isAnn, time.Second)
 		for _, ask := range []func(){
@@ -114,7 +119,9 @@ func TestLogoutCountsWhileTheBackendIsAsked(t *testing.T) {
 }
 
 func TestLoginsEndApartAndInTime(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		a.answers(200, `{"user":"ann","expires_in":5}`, 0)
 		var all sync.WaitGroup
 		for range 100 {
@@ -138,7 +145,9 @@ func TestLoginsEndApartAndInTime(t *testing.T) {
 }
 
 func TestUserClaimOfAccessIsKept(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.UserClaim = "mail" }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.UserClaim = "mail" })
 		if claims := access.ClaimsOf(a.node.Server().Session(string(a.login(hello)))); claims.Text("mail") != "ann" {
 			a.t.Errorf("the claims are %v", claims)
 		}
@@ -146,7 +155,9 @@ func TestUserClaimOfAccessIsKept(t *testing.T) {
 }
 
 func TestLoginAmongSeveralCookieHeaders(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		a.send(http.MethodPost, "", hello, http.Header{"Origin": {"http://" + a.host}, "Cookie": {"a=1", "login=hunter2", "b=2"}})
 		a.wasAsked(aboutLogin)
 	})
@@ -163,7 +174,9 @@ func (a *application) helloWith(name, value, want string) {
 }
 
 func TestLogoutCountsForARepeatedHandshake(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		a.logOut("ann")
 		time.Sleep(9 * time.Second)
 		a.helloWith(endpoint.RequestAge, "0", `"reconnect":"handshake"`)
@@ -180,7 +193,9 @@ func TestTokenOfAnUpgradeCountsUntilALogout(t *testing.T) {
 	if err := os.WriteFile(file, secret, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withApplication(t, func(c *node.Config) { c.Access.SecretFile = file }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.SecretFile = file })
 		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(secret)
 		moved := func(age string) socket {
 			return a.dial("Authorization", "Bearer "+token, endpoint.RequestAge, age+", used")
@@ -200,7 +215,9 @@ func TestTokenOfAnUpgradeCountsUntilALogout(t *testing.T) {
 }
 
 func TestRefusedEmptyCookieIsMissing(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
 		a.answers(401, "", 0)
 		a.helloWith("Cookie", "login_0=x", succeeded)
 		a.helloWith("Cookie", "login=; login=x", succeeded)
@@ -209,7 +226,9 @@ func TestRefusedEmptyCookieIsMissing(t *testing.T) {
 }
 
 func TestLoginThatIsOverGivesNoSession(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		a.answers(200, `{"user":"ann","expires_in":1}`, time.Second)
 		a.post(hello, "backend_unavailable", `"reconnect":"handshake"`)
 		if a.logged.FilterMessageSnippet("expires_in").Len() != 1 {

@@ -89,11 +89,9 @@ func TestNewLeavesTheConfigurationsOfPartsAlone(t *testing.T) {
 // newMember returns a node of a cloud on loopback.
 func newMember(t *testing.T, join ...string) *node.Node {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := node.New(node.Config{Listener: ln, Gossip: "127.0.0.1:0", Join: join})
+	links := oort.DefaultConfig()
+	links.Dial = testenv.Dialer(t)
+	n, err := node.New(node.Config{Listener: testenv.Listen(t), Links: &links, Gossip: "127.0.0.1:0", Join: join})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +101,7 @@ func newMember(t *testing.T, join ...string) *node.Node {
 // start runs the node until stop is called, which returns Run's error.
 func start(t *testing.T, n *node.Node) (stop func() error) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	var err error
 	ended := make(chan struct{})
 	go func() {
@@ -132,68 +130,74 @@ func seen(n, other *node.Node) cluster.Node {
 
 func TestTasksOutlastTheCloud(t *testing.T) {
 	t.Parallel()
-	a := newMember(t)
-	if a.Ready() == nil {
-		t.Error("it is ready before it knows the others")
-	}
-	start(t, a)
-	b := newMember(t, a.Cluster().Addr())
-	errLast := errors.New("the last word")
-	b.AddTask("own", func(ctx context.Context) error {
-		gossip := b.Cluster().Watch(context.WithoutCancel(ctx))
-		<-ctx.Done()
-		for { // only what was sent before is left
-			select {
-			case _, open := <-gossip:
-				if !open {
-					return errLast
+	testenv.Run(t, func(t *testing.T) {
+		a := newMember(t)
+		if a.Ready() == nil {
+			t.Error("it is ready before it knows the others")
+		}
+		start(t, a)
+		b := newMember(t, a.Cluster().Addr())
+		errLast := errors.New("the last word")
+		b.AddTask("own", func(ctx context.Context) error {
+			gossip := b.Cluster().Watch(context.WithoutCancel(ctx))
+			<-ctx.Done()
+			for { // only what was sent before is left
+				select {
+				case _, open := <-gossip:
+					if !open {
+						return errLast
+					}
+				default:
+					return errors.New("the gossip still runs")
 				}
-			default:
-				return errors.New("the gossip still runs")
 			}
+		})
+		stop := start(t, b)
+		testenv.Until(t, patience, "they are linked", func() bool {
+			peers := a.Cloud().Peers()
+			return len(peers) == 1 && peers[0].State == oort.Joined && seen(a, b).State == cluster.Up
+		})
+		if got := seen(a, b); got.URL != b.URL() || got.URL != "http://"+got.Name+"/cometd" {
+			t.Errorf("it is known as %q at %q", got.Name, got.URL)
+		}
+		if err := stop(); !errors.Is(err, errLast) {
+			t.Errorf("Run returned %v", err)
+		}
+		if b.Ready() == nil || b.Run(t.Context()) == nil {
+			t.Error("it is ready after its end, or runs again")
 		}
 	})
-	stop := start(t, b)
-	testenv.Until(t, patience, "they are linked", func() bool {
-		peers := a.Cloud().Peers()
-		return len(peers) == 1 && peers[0].State == oort.Joined && seen(a, b).State == cluster.Up
-	})
-	if got := seen(a, b); got.URL != b.URL() || got.URL != "http://"+got.Name+"/cometd" {
-		t.Errorf("it is known as %q at %q", got.Name, got.URL)
-	}
-	if err := stop(); !errors.Is(err, errLast) {
-		t.Errorf("Run returned %v", err)
-	}
-	if b.Ready() == nil || b.Run(t.Context()) == nil {
-		t.Error("it is ready after its end, or runs again")
-	}
 }
 
 func TestMountedNodeServesThePathOfItsURL(t *testing.T) {
 	t.Parallel()
-	n, err := node.New(node.Config{URL: "http://127.0.0.1:8081/app/push", Gossip: "127.0.0.1:0", Secret: "s"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	start(t, n)
-	const handshake = `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`
-	request, answer := httptest.NewRequest(http.MethodPost, n.URL(), strings.NewReader(handshake)), httptest.NewRecorder()
-	request.Header.Set("Content-Type", "application/json")
-	n.Server().ServeHTTP(answer, request)
-	if !strings.Contains(answer.Body.String(), `"successful":true`) {
-		t.Fatalf("%d %s", answer.Code, answer.Body)
-	}
-	testenv.Until(t, patience, "the session is reported as load", func() bool { return seen(n, n).Load == 1 })
+	testenv.Run(t, func(t *testing.T) {
+		n, err := node.New(node.Config{URL: "http://127.0.0.1:8081/app/push", Gossip: "127.0.0.1:0", Secret: "s"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		start(t, n)
+		const handshake = `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`
+		request, answer := httptest.NewRequest(http.MethodPost, n.URL(), strings.NewReader(handshake)), httptest.NewRecorder()
+		request.Header.Set("Content-Type", "application/json")
+		n.Server().ServeHTTP(answer, request)
+		if !strings.Contains(answer.Body.String(), `"successful":true`) {
+			t.Fatalf("%d %s", answer.Code, answer.Body)
+		}
+		testenv.Until(t, patience, "the session is reported as load", func() bool { return seen(n, n).Load == 1 })
+	})
 }
 
 func TestFailedTaskEndsTheNode(t *testing.T) {
 	t.Parallel()
-	n := newMember(t)
-	n.AddTask("done", func(context.Context) error { return nil })
-	n.AddTask("own", func(context.Context) error { return errors.New("broken") })
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(t.Context()) }()
-	if err := testenv.Receive(t, patience, "Run returns", ended); err == nil || err.Error() != "own: broken" {
-		t.Errorf("Run returned %v", err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		n := newMember(t)
+		n.AddTask("done", func(context.Context) error { return nil })
+		n.AddTask("own", func(context.Context) error { return errors.New("broken") })
+		ended := make(chan error, 1)
+		go func() { ended <- n.Run(testenv.Context(t)) }()
+		if err := testenv.Receive(t, patience, "Run returns", ended); err == nil || err.Error() != "own: broken" {
+			t.Errorf("Run returned %v", err)
+		}
+	})
 }

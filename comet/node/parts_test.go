@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"net"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const mountedURL = "http://127.0.0.1:8081/cometd"
@@ -28,12 +28,8 @@ func TestLinksTakeWhatClientsMayPublish(t *testing.T) {
 // Comets of earlier releases link with this secret when they are given none.
 func TestSecretOnLoopbackStaysTheSame(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	n, err := New(Config{Listener: ln, Gossip: "127.0.0.1:0"})
+
+	n, err := New(Config{Listener: testenv.Listen(t), Gossip: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,19 +41,21 @@ func TestSecretOnLoopbackStaysTheSame(t *testing.T) {
 // Once the links end, a client's messages would not reach the other comets. That holds also if there was no drain.
 func TestClientsAreRefusedBeforeTheLinksEnd(t *testing.T) {
 	t.Parallel()
-	n, err := New(Config{URL: mountedURL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	answer := httptest.NewRecorder()
-	n.cloudTasks = append(n.cloudTasks, task{"links", func(ctx context.Context) error {
-		<-ctx.Done()
-		const handshake = `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`
-		n.server.ServeHTTP(answer, httptest.NewRequest("POST", mountedURL, strings.NewReader(handshake)))
-		return nil
-	}})
-	n.AddTask("failing", func(context.Context) error { return context.Canceled })
-	if err := n.Run(t.Context()); err == nil || !strings.Contains(answer.Body.String(), `"403:`) {
-		t.Errorf("Run returned %v, and a handshake got %s", err, answer.Body)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		n, err := New(Config{URL: mountedURL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer := httptest.NewRecorder()
+		n.cloudTasks = append(n.cloudTasks, task{"links", func(ctx context.Context) error {
+			<-ctx.Done()
+			const handshake = `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`
+			n.server.ServeHTTP(answer, httptest.NewRequest("POST", mountedURL, strings.NewReader(handshake)))
+			return nil
+		}})
+		n.AddTask("failing", func(context.Context) error { return context.Canceled })
+		if err := n.Run(testenv.Context(t)); err == nil || !strings.Contains(answer.Body.String(), `"403:`) {
+			t.Errorf("Run returned %v, and a handshake got %s", err, answer.Body)
+		}
+	})
 }

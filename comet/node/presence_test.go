@@ -12,12 +12,15 @@ import (
 
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func withRooms(c *node.Config) { c.PresenceChannels = []string{"/rooms/*"} }
 
 func TestTheBackendSaysWhoMayWatch(t *testing.T) {
-	withApplication(t, withRooms, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, withRooms)
 		ann := a.login(hello)
 		a.post(ann.subscribe("/rooms/1"), succeeded)
 		a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
@@ -46,10 +49,12 @@ func TestPresenceTakesUsersFromTokens(t *testing.T) {
 	if err := os.WriteFile(key, secret, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withApplication(t, func(c *node.Config) {
-		withRooms(c)
-		c.Backend, c.Access.RulesFile, c.Access.SecretFile = backend.Config{}, "", key
-	}, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) {
+			withRooms(c)
+			c.Backend, c.Access.RulesFile, c.Access.SecretFile = backend.Config{}, "", key
+		})
 		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(secret)
 		a.post(fmt.Sprintf(`{"channel":"/meta/handshake","ext":{"token":%q}}`, token), succeeded)
 		if n := len(a.node.Seti().Sessions("ann")); n != 1 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // visitFrom begins an anonymous session from the i-th address.
@@ -44,7 +45,9 @@ func (a *application) breakRoom(status int) {
 }
 
 func TestLaterRequestDecidesOnASubscription(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.answers(200, isAnn, time.Second)
 		meanwhile(func() { a.post(ann.subscribeRooms(3)) }, func() { a.post(ann.unsubscribe("/rooms/0")+","+ann.unsubscribe("/rooms/2"), succeeded) })
@@ -57,7 +60,9 @@ func TestLaterRequestDecidesOnASubscription(t *testing.T) {
 func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
 	for _, status := range []int{400, 404, 500, 502} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
-			withApplication(t, nil, func(a *application) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				a := newApplication(t, nil)
 				a.answers(200, `{"user":"ann","expires_in":3600,"allow":true}`, 0)
 				a.breakRoom(status)
 				ann := a.login(hello)
@@ -78,7 +83,9 @@ func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
 }
 
 func TestPageOfAFirewallRefusesNoLoginForGood(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.answers(403, "<html>hunter2 is blocked", 0)
 		a.post(ann.subscribe("/rooms/1"), "denied_by_not_granting")
@@ -94,7 +101,9 @@ func TestPageOfAFirewallRefusesNoLoginForGood(t *testing.T) {
 }
 
 func TestLongBatchesSucceed(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		tabs := []visit{a.login(hello), a.login(hello), a.login(hello)}
 		a.answers(200, isAnn, 100*time.Millisecond)
 		var all sync.WaitGroup
@@ -121,7 +130,9 @@ func TestPostponedSubscribeIsGivenUp(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withApplication(t, nil, func(a *application) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				a := newApplication(t, nil)
 				a.answers(200, `{"user":"ann","expires_in":3600,"allow":true}`, 0)
 				ann := a.login(hello)
 				a.breakRoom(500)
@@ -140,7 +151,9 @@ func TestPostponedSubscribeIsGivenUp(t *testing.T) {
 }
 
 func TestFayeLearnsOfALateRefusal(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(fayeHello)
 		a.breakRoom(500)
 		a.post(ann.subscribe("/rooms/broken"), succeeded)
@@ -150,7 +163,9 @@ func TestFayeLearnsOfALateRefusal(t *testing.T) {
 }
 
 func TestPostponedSubscribeOfFayeKeepsItsPosition(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		const marks = `"halley.resume":{"/rooms/broken":{"position":17}}`
 		rest := a.login(fayeHello).subscribe("/rooms/broken")[1:]
 		a.breakRoom(500)
@@ -160,7 +175,9 @@ func TestPostponedSubscribeOfFayeKeepsItsPosition(t *testing.T) {
 }
 
 func TestManyBrokenChannelsLeaveTheNextAlone(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann := a.login(hello)
 		a.breakRoom(503)
 		for i := range 10 {
@@ -171,7 +188,9 @@ func TestManyBrokenChannelsLeaveTheNextAlone(t *testing.T) {
 }
 
 func TestVisitorsBehindOneAddressSubscribe(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
 		a.answers(200, isAnn, 200*time.Millisecond)
 		var all sync.WaitGroup
 		for range 200 {
@@ -182,7 +201,9 @@ func TestVisitorsBehindOneAddressSubscribe(t *testing.T) {
 }
 
 func TestArrayIsAskedAboutUntilARefusal(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, nil)
 		ann, names := a.login(hello), []string{`"/rooms/broken"`}
 		for i := range 200 {
 			names = append(names, fmt.Sprintf(`"/rooms/%d"`, i))

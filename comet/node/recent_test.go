@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // hasRecent checks what a lookup reports of the user's past, as "event reason count" for each event.
@@ -34,7 +36,9 @@ func handshakeWith(token string) string {
 }
 
 func TestLookupTellsWhySessionsEnded(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		long := func(user string) string { return tokenOf(user, "", time.Hour) }
 		a.post(fmt.Sprintf(`{"channel":"/meta/disconnect","clientId":%q}`, a.enter(long("leaver"))), succeeded)
 		a.enter(long("sleeper"))
@@ -66,7 +70,9 @@ func TestLookupTellsWhySessionsEnded(t *testing.T) {
 }
 
 func TestOverflowNamesItsUser(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		a.enter(tokenOf("ann", "", time.Hour))
 		for i := range 21 {
 			if err := a.node.Seti().Send("/inbox", i, "ann"); err != nil {
@@ -81,7 +87,9 @@ func TestOverflowNamesItsUser(t *testing.T) {
 }
 
 func TestLookupTellsRefusalsOnlyOfAuthenticNames(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		for range 3 {
 			a.post(handshakeWith(tokenOf("ann", "", -time.Minute)), "403:")
 		}
@@ -95,7 +103,9 @@ func TestLookupTellsRefusalsOnlyOfAuthenticNames(t *testing.T) {
 }
 
 func TestLookupTellsThatASessionWasDrained(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		ann := a.enter(tokenOf("ann", "", time.Hour))
 		draining, cancel := context.WithTimeout(a.t.Context(), time.Minute)
 		defer cancel()

@@ -14,19 +14,20 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var tokenSecret = []byte(strings.Repeat("s", 32))
 
-// withTokens is withApplication with tokens, presence, and more rules.
-func withTokens(t *testing.T, test func(*application)) {
+// newApplicationWithTokens is newApplication with tokens, presence, and more rules.
+func newApplicationWithTokens(t *testing.T) *application {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, tokenSecret, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withApplication(t, func(c *node.Config) {
+	return newApplication(t, func(c *node.Config) {
 		c.Access.SecretFile, c.Access.Leeway, c.Access.Anonymous, c.PresenceChannels = secret, 0, true, []string{"/rooms/*", "/staff"}
-	}, test)
+	})
 }
 
 func tokenOf(user, role string, lifetime time.Duration) string {
@@ -77,7 +78,9 @@ func (a *application) meanwhile(message, want string, during func()) {
 }
 
 func TestHandshakeTellsTheUserToWhoAsks(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		token := tokenOf(`a"n`, "", time.Minute)
 		a.post(`{"channel":"/meta/handshake","ext":{"halley.session":{},"token":"`+token+`"}}`, `"user":"a\"n"`, `"expiresIn":59`)
 		a.post(`{"channel":"/meta/handshake","ext":{"halley.session":{}}}`, `"user":"ann"`, `"expiresIn":`) // by cookie
@@ -93,7 +96,9 @@ func TestHandshakeTellsTheUserToWhoAsks(t *testing.T) {
 }
 
 func TestNewTokenMovesTheEndOfTheSession(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		cookie := a.login(hello)
 		longer, shorter := a.enter(tokenOf("ann", "", 3*time.Second)), a.enter(tokenOf("ann", "", time.Hour))
 		a.post(longer.renew(tokenOf("ann", "", 8*time.Second)), succeeded, `"user":"ann"`, `"expiresIn":7`)
@@ -113,7 +118,9 @@ func TestNewTokenMovesTheEndOfTheSession(t *testing.T) {
 }
 
 func TestRefusedTokenLeavesTheOldOneInForce(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "staff", 5*time.Second), "/staff")
 		for token, reason := range map[string]string{
 			tokenOf("bob", "", time.Hour): "other_user", tokenOf("ann", "", -time.Hour): "expired", "": "missing", "x": "malformed",
@@ -130,7 +137,9 @@ func TestRefusedTokenLeavesTheOldOneInForce(t *testing.T) {
 }
 
 func TestNewTokenHasSubscriptionsJudgedAgain(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "staff", time.Hour), "/staff", "/presence/staff", "/rooms/1", "/presence/rooms/1", "/rooms/broken", "/user/ann")
 		a.asked = nil
 		a.breakRoom(http.StatusForbidden)
@@ -152,7 +161,9 @@ func TestNewTokenHasSubscriptionsJudgedAgain(t *testing.T) {
 }
 
 func TestNewTokenWaitsForABackendThatIsDown(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "staff", 5*time.Second), "/staff", "/rooms/1")
 		a.answers(http.StatusServiceUnavailable, "", 0)
 		a.post(v.renew(tokenOf("ann", "", time.Hour)), "403:backend_unavailable:token_denied")
@@ -163,7 +174,9 @@ func TestNewTokenWaitsForABackendThatIsDown(t *testing.T) {
 }
 
 func TestNewTokenDoesNotUndoALogout(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "", time.Hour), "/rooms/1")
 		a.meanwhile(v.renew(tokenOf("ann", "", time.Hour)), "402::session_unknown", func() {
 			a.post(v.renew(tokenOf("ann", "", time.Hour)), "429::") // one at a time
@@ -174,7 +187,9 @@ func TestNewTokenDoesNotUndoALogout(t *testing.T) {
 }
 
 func TestSubscribeUnderWayIsJudgedAgain(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "", time.Hour))
 		for _, change := range []func(){
 			func() { a.post(v.renew(tokenOf("ann", "", time.Hour)), succeeded) },
@@ -192,7 +207,9 @@ func TestSubscribeUnderWayIsJudgedAgain(t *testing.T) {
 }
 
 func TestRemovedClientIsToldUntilItAnswers(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "", time.Hour), "/rooms/1", "/rooms/*", "/presence/rooms/1", "/rooms/2")
 		if report, err := a.node.Seti().RemoveFrom(a.t.Context(), "ann", "/rooms/1/"); report.Count != 1 || err != nil {
 			t.Errorf("%+v, %v", report, err)
@@ -209,7 +226,9 @@ func TestRemovedClientIsToldUntilItAnswers(t *testing.T) {
 }
 
 func TestNoticeDoesNotFollowANewSubscribe(t *testing.T) {
-	withTokens(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
 		v := a.enter(tokenOf("ann", "", time.Hour), "/rooms/1", "/rooms/2")
 		a.node.Server().Session(string(v)).SetMetaConnectDeliverOnly(true) // as with a durable subscription
 		a.node.Seti().RemoveFrom(a.t.Context(), "ann", "/rooms/*")

@@ -29,37 +29,40 @@ func TestUserClaim(t *testing.T) {
 	if err := os.WriteFile(tokens.RulesFile, []byte(`rules: [{channel: /a, who: anyone, allow: [subscribe]}]`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
-		"sub": "ann", "account": map[string]any{"id": int64(9007199254740993)}, "rooms": []string{"a"}, "exp": time.Now().Add(time.Hour).Unix(),
-	}).SignedString(secret)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for claim, want := range map[string]string{"": "", "sub": "ann", "account.id": "9007199254740993", "rooms": "", "none": ""} {
 		t.Run(claim, func(t *testing.T) {
 			t.Parallel()
-			core, logged := observer.New(zap.WarnLevel)
-			n, err := node.New(node.Config{Listener: testenv.Listen(t), Access: &tokens, UserClaim: claim, Log: zap.New(core)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			start(t, n)
-			cfg, connected, ended := client.DefaultConfig(n.URL()), make(chan struct{}, 1), make(chan error)
-			cfg.HandshakeExt = func() bayeux.RawJSON { return `{"token":` + bayeux.String(token) + `}` }
-			cfg.OnConnect = func() { connected <- struct{}{} }
-			cl, err := client.New(cfg)
-			if err != nil {
-				t.Fatal(err)
-			}
-			go func() { ended <- cl.Run(t.Context()) }()
-			t.Cleanup(func() { <-ended })
-			testenv.Receive(t, patience, "the client connects", connected)
-			if got := n.Seti().User(n.Server().Session(cl.ClientID())); got != want {
-				t.Errorf("the user is %q, want %q", got, want)
-			}
-			if want != "" && (cl.Publish(t.Context(), "/a", "1") == nil || logged.FilterField(zap.String("user", want)).Len() != 1) {
-				t.Errorf("the refusal does not name the user: %v", logged.All())
-			}
+			testenv.Run(t, func(t *testing.T) {
+				token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
+					"sub": "ann", "account": map[string]any{"id": int64(9007199254740993)}, "rooms": []string{"a"}, "exp": time.Now().Add(time.Hour).Unix(),
+				}).SignedString(secret)
+				if err != nil {
+					t.Fatal(err)
+				}
+				core, logged := observer.New(zap.WarnLevel)
+				n, err := node.New(node.Config{Listener: testenv.Listen(t), Access: &tokens, UserClaim: claim, Log: zap.New(core)})
+				if err != nil {
+					t.Fatal(err)
+				}
+				start(t, n)
+				cfg, connected, ended := client.DefaultConfig(n.URL()), make(chan struct{}, 1), make(chan error)
+				cfg.Dial = testenv.Dialer(t)
+				cfg.HandshakeExt = func() bayeux.RawJSON { return `{"token":` + bayeux.String(token) + `}` }
+				cfg.OnConnect = func() { connected <- struct{}{} }
+				cl, err := client.New(cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				go func() { ended <- cl.Run(t.Context()) }()
+				t.Cleanup(func() { <-ended })
+				testenv.Receive(t, patience, "the client connects", connected)
+				if got := n.Seti().User(n.Server().Session(cl.ClientID())); got != want {
+					t.Errorf("the user is %q, want %q", got, want)
+				}
+				if want != "" && (cl.Publish(t.Context(), "/a", "1") == nil || logged.FilterField(zap.String("user", want)).Len() != 1) {
+					t.Errorf("the refusal does not name the user: %v", logged.All())
+				}
+			})
 		})
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // dialAsProgram opens a WebSocket with only these headers.
@@ -22,7 +24,9 @@ func (a *application) dialAsProgram(header http.Header) socket {
 }
 
 func TestWatcherOnAWebSocketNeedsTheTokenAndNoBrowser(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		a.dialAsProgram(operatorHeader()).say(watchHandshake, `"halley.watch":true`)
 
 		watcher := a.watch()

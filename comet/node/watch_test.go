@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const (
@@ -22,18 +23,18 @@ const (
 	watchHandshake = `{"channel":"/meta/handshake","ext":{"halley.watch":true,"halley.session":{}}}`
 )
 
-// withOperator is a comet with tokens, rules, presence, a small queue and the API.
-func withOperator(t *testing.T, test func(*application)) {
+// newApplicationWithAPI is a comet with tokens, rules, presence, a small queue and the API.
+func newApplicationWithAPI(t *testing.T) *application {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, tokenSecret, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withApplication(t, func(c *node.Config) {
+	return newApplication(t, func(c *node.Config) {
 		c.Name, c.APIToken, c.PresenceChannels = "north", operatorToken, []string{"/rooms/*"}
 		c.Access.SecretFile, c.Access.Leeway = secret, 0
 		c.Server = new(comet.DefaultConfig())
 		c.Server.MaxQueue = 20
-	}, test)
+	})
 }
 
 func operatorHeader() http.Header { return http.Header{"Authorization": {"Bearer " + operatorToken}} }
@@ -60,7 +61,9 @@ func (a *application) watch(channels ...string) visit {
 }
 
 func TestWatcherGetsOnlyBroadcasts(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		ann := a.enter(tokenOf("ann", "", time.Hour), "/rooms/1")
 		watcher := a.watch("/**") // which no rule allows
 		a.post(ann.publish("/service/open/help"))
@@ -84,7 +87,9 @@ func TestWatcherGetsOnlyBroadcasts(t *testing.T) {
 }
 
 func TestWatcherIsReadOnly(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		watcher := a.watch("/rooms/1")
 		for _, channel := range []string{"/rooms/1", "/service/open/help", "/meta/token", bayeux.MetaHistory} {
 			a.asOperator(watcher.publish(channel), "403:read_only:")
@@ -94,7 +99,9 @@ func TestWatcherIsReadOnly(t *testing.T) {
 }
 
 func TestWatcherIsLoggedButHiddenFromTheApplication(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		server := a.node.Server()
 		seen := func(what string) { a.t.Errorf("the application was told of the watcher: %s", what) }
 		server.AddSessionListener(comet.SessionListener{
@@ -127,7 +134,9 @@ func TestWatcherIsLoggedButHiddenFromTheApplication(t *testing.T) {
 }
 
 func TestWatcherNeedsTheTokenInEachRequestAndNoBrowser(t *testing.T) {
-	withOperator(t, func(a *application) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithAPI(t)
 		watcher := a.watch()
 		bearer := operatorHeader()["Authorization"]
 		for name, header := range map[string]http.Header{

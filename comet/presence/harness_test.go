@@ -15,8 +15,6 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
-	"github.com/halleycomet/halley/internal/net/seam"
-	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -36,22 +34,19 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// alone runs a test in virtual time, with a comet that serves alone.
-func alone(t *testing.T, test func(*testing.T, *node.Node), options ...func(*node.Config)) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		cfg := node.Config{URL: "http://alone/cometd", PresenceChannels: []string{"/rooms/*"}, Server: new(comet.DefaultConfig())}
-		for _, option := range options {
-			option(&cfg)
-		}
-		n, err := node.New(cfg)
-		must(t, err)
-		var running sync.WaitGroup
-		running.Go(func() { n.Run(seam.WithHost(t.Context(), memnet.New(0).Host("alone"))) })
-		t.Cleanup(running.Wait)
-		synctest.Wait()
-		test(t, n)
-	})
+// startAlone runs a comet that serves alone. It must be called in testenv.Run.
+func startAlone(t *testing.T, options ...func(*node.Config)) *node.Node {
+	cfg := node.Config{URL: "http://alone/cometd", PresenceChannels: []string{"/rooms/*"}, Server: new(comet.DefaultConfig())}
+	for _, option := range options {
+		option(&cfg)
+	}
+	n, err := node.New(cfg)
+	must(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { n.Run(testenv.Context(t)) })
+	t.Cleanup(running.Wait)
+	synctest.Wait()
+	return n
 }
 
 // tab is a session that records the data of its messages.

@@ -12,10 +12,13 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/comet/presence"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestJoinsAndLeaves(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		watcher := open(t, n, "", asking+"/")
 		watcher.gets(settled, `{"users":[],"count":0}`)
 		first := open(t, n, "ann", room)
@@ -51,7 +54,9 @@ func TestJoinsAndLeaves(t *testing.T) {
 }
 
 func TestASessionGetsAnotherUser(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		b := open(t, n, "", room, asking)
 		b.gets(settled, `{"users":[],"count":0}`)
 		must(t, n.Seti().Associate("ann", b.Session()))
@@ -65,7 +70,9 @@ func TestASessionGetsAnotherUser(t *testing.T) {
 
 // A listener may end a session before presence has heard of its subscription.
 func TestEventsOutOfOrder(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		b := open(t, n, "ann")
 		b.Session().Disconnect()
 		n.Presence().Update(b.Session(), room)
@@ -88,7 +95,9 @@ func TestEventsOutOfOrder(t *testing.T) {
 }
 
 func TestOnlyTheNumberOfACrowd(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		for i := range 200 {
 			open(t, n, fmt.Sprint("user-", i), room)
 		}
@@ -113,7 +122,9 @@ func TestOnlyTheNumberOfACrowd(t *testing.T) {
 }
 
 func TestBatchesArePaced(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		watcher := open(t, n, "", asking)
 		for i := range 100 {
 			time.Sleep(20 * time.Millisecond)
@@ -127,7 +138,9 @@ func TestBatchesArePaced(t *testing.T) {
 }
 
 func TestAListAgainAfterADroppedBatch(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t, func(cfg *node.Config) { cfg.Server.MaxQueue, cfg.Server.FullQueue = 2, comet.FullQueueDrop })
 		watcher, reading := open(t, n, ""), make(chan struct{})
 		must(t, watcher.Subscribe(asking, func(*bayeux.Message) { <-reading }))
 		must(t, watcher.subscribe(asking))
@@ -140,11 +153,13 @@ func TestAListAgainAfterADroppedBatch(t *testing.T) {
 		if got := watcher.take(); len(got) > 5 || new(page).read(t, got...).count != 5 {
 			t.Errorf("got %s", got)
 		}
-	}, func(cfg *node.Config) { cfg.Server.MaxQueue, cfg.Server.FullQueue = 2, comet.FullQueueDrop })
+	})
 }
 
 func TestNobodyOverhearsOrForges(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		watcher, wide := open(t, n, "ann", room, asking), open(t, n, "eve", "/**", "/presence/**", "/presence/rooms/**", "/presence/presence/rooms/1")
 		watcher.gets(settled, `{"users":["ann"],"count":1}`)
 		if err := wide.subscribe("/presence/rooms/*"); !errors.Is(err, bayeux.ErrorSubscriptionInvalid) {
@@ -183,7 +198,9 @@ func (fussyPolicy) CanSubscribe(_ *comet.Session, channel string, _ *comet.Messa
 }
 
 func TestWhoMaySubscribeMayAsk(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		n.Server().SetPolicy(fussyPolicy{})
 		locked, err := n.Server().Channel("/rooms/locked")
 		must(t, err)
@@ -202,7 +219,9 @@ func TestWhoMaySubscribeMayAsk(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		long := "/rooms/" + strings.Repeat("x", 1000)
 		eve := open(t, n, "eve")
 		for i := range 2100 {

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Otherwise the channels below /presence would lose their guard, and still tell who is there.
 func TestAProgramsHooksLeaveThoseOfPresence(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		calls := 0
 		n.Seti().OnAssociate(func(*comet.Session) { calls++ })
 		n.Server().Derive(func(channel string) string { return map[string]string{"/typing": room}[channel] })

@@ -9,11 +9,13 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestAListThatIsTooLargeWaitsForAChange(t *testing.T) {
-	alone(t, func(t *testing.T, n *node.Node) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		n := startAlone(t)
 		watcher := &tab{LocalSession: n.Server().NewLocalSession(), t: t}
 		must(t, watcher.Handshake(`{"`+bayeux.ExtMaxMessageSize+`":500}`))
 		var tries atomic.Int32

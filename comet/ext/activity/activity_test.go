@@ -1,11 +1,8 @@
 package activity
 
 import (
-	"context"
 	"encoding/json"
 	"io"
-	"net"
-	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +11,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // clock is what the extension takes for the time.
@@ -32,16 +30,10 @@ func serve(t *testing.T, kind Kind, c *clock) (*comet.Server, string) {
 		t.Fatal(err)
 	}
 	s.AddExtension(newWithClock(kind, time.Minute, c.now))
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ln := testenv.Listen(t)
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(ctx, ln) }()
+	go func() { done <- s.Serve(testenv.Context(t), ln) }()
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("Serve: %v", err)
 		}
@@ -51,7 +43,7 @@ func serve(t *testing.T, kind Kind, c *clock) (*comet.Server, string) {
 
 func post(t *testing.T, url, id, message string) string {
 	t.Helper()
-	resp, err := http.Post("http://"+url, "application/json", strings.NewReader("["+strings.ReplaceAll(message, "%", id)+"]"))
+	resp, err := testenv.Client(t).Post("http://"+url, "application/json", strings.NewReader("["+strings.ReplaceAll(message, "%", id)+"]"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,71 +74,77 @@ const (
 )
 
 func TestInactive(t *testing.T) {
-	var c clock
-	_, url := serve(t, Client, &c)
-	id := clientID(t, post(t, url, "", shake))
-	for range 3 {
-		c.pass(40 * time.Second)
-		post(t, url, id, connect)
-		c.pass(20 * time.Second)
-		post(t, url, id, publish)
-	}
-	c.pass(time.Minute)
-	if got := post(t, url, id, connect); !strings.Contains(got, `"successful":true`) {
-		t.Fatalf("too early: %s", got)
-	}
-	c.pass(1)
-	if got := post(t, url, id, connect); got != "["+goodbye+","+refusal+"]" {
-		t.Errorf("got %s", got)
-	}
-	if got := post(t, url, id, connect); !strings.Contains(got, `"reconnect":"handshake"`) {
-		t.Errorf("afterwards: %s", got)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		var c clock
+		_, url := serve(t, Client, &c)
+		id := clientID(t, post(t, url, "", shake))
+		for range 3 {
+			c.pass(40 * time.Second)
+			post(t, url, id, connect)
+			c.pass(20 * time.Second)
+			post(t, url, id, publish)
+		}
+		c.pass(time.Minute)
+		if got := post(t, url, id, connect); !strings.Contains(got, `"successful":true`) {
+			t.Fatalf("too early: %s", got)
+		}
+		c.pass(1)
+		if got := post(t, url, id, connect); got != "["+goodbye+","+refusal+"]" {
+			t.Errorf("got %s", got)
+		}
+		if got := post(t, url, id, connect); !strings.Contains(got, `"reconnect":"handshake"`) {
+			t.Errorf("afterwards: %s", got)
+		}
+	})
 }
 
 func TestInactiveOverWebSocket(t *testing.T) {
-	var c clock
-	_, url := serve(t, Client, &c)
-	ws, _, err := websocket.DefaultDialer.Dial("ws://"+url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ws.Close()
-	say := func(id, message string) {
-		if err := ws.WriteMessage(websocket.TextMessage, []byte("["+strings.ReplaceAll(message, "%", id)+"]")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	hear := func() string {
-		_, body, err := ws.ReadMessage()
+	testenv.Run(t, func(t *testing.T) {
+		var c clock
+		_, url := serve(t, Client, &c)
+		ws, _, err := (&websocket.Dialer{NetDialContext: testenv.Dialer(t)}).Dial("ws://"+url, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return string(body)
-	}
-	say("", shake)
-	id := clientID(t, hear())
-	say(id, connect)
-	hear()
-	c.pass(time.Minute + 1)
-	say(id, connect)
-	if got := hear() + hear(); got != "["+goodbye+"]["+refusal+"]" {
-		t.Errorf("got %s", got)
-	}
+		defer ws.Close()
+		say := func(id, message string) {
+			if err := ws.WriteMessage(websocket.TextMessage, []byte("["+strings.ReplaceAll(message, "%", id)+"]")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		hear := func() string {
+			_, body, err := ws.ReadMessage()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(body)
+		}
+		say("", shake)
+		id := clientID(t, hear())
+		say(id, connect)
+		hear()
+		c.pass(time.Minute + 1)
+		say(id, connect)
+		if got := hear() + hear(); got != "["+goodbye+"]["+refusal+"]" {
+			t.Errorf("got %s", got)
+		}
+	})
 }
 
 func TestDeliveriesCount(t *testing.T) {
-	for kind, stays := range map[Kind]bool{Client: false, ClientServer: true} {
-		var c clock
-		s, url := serve(t, kind, &c)
-		id := clientID(t, post(t, url, "", shake))
-		c.pass(40 * time.Second)
-		if err := s.Session(id).Deliver("/x", 1); err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		for kind, stays := range map[Kind]bool{Client: false, ClientServer: true} {
+			var c clock
+			s, url := serve(t, kind, &c)
+			id := clientID(t, post(t, url, "", shake))
+			c.pass(40 * time.Second)
+			if err := s.Session(id).Deliver("/x", 1); err != nil {
+				t.Fatal(err)
+			}
+			c.pass(40 * time.Second)
+			if got := post(t, url, id, connect); strings.Contains(got, `"successful":true,"advice"`) != stays {
+				t.Errorf("%v: %s", kind, got)
+			}
 		}
-		c.pass(40 * time.Second)
-		if got := post(t, url, id, connect); strings.Contains(got, `"successful":true,"advice"`) != stays {
-			t.Errorf("%v: %s", kind, got)
-		}
-	}
+	})
 }
