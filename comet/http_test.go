@@ -370,6 +370,7 @@ func TestOneRequestIsOne(t *testing.T) {
 				}
 			}
 			t.Run(c.name+"/"+server, func(t *testing.T) {
+				t.Parallel()
 				if server == "own" {
 					bothWays(t, test) // Parking reads ahead.
 				} else {
@@ -386,7 +387,7 @@ func dialMounted(t *testing.T, server string) net.Conn {
 	f := start(t, nil)
 	if server != "own" {
 		ln, dial := listen(t)
-		theirs := &fasthttp.Server{Handler: f.Handler, MaxRequestBodySize: 1 << 20}
+		theirs := &fasthttp.Server{Handler: f.Handler, MaxRequestBodySize: 1 << 20, Logger: debugLog{f.log}}
 		if server == "streaming" {
 			theirs.StreamRequestBody, theirs.MaxRequestBodySize = true, 8 // read in advance
 		}

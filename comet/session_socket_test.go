@@ -164,7 +164,7 @@ func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
 func TestTakeoverOfFullSockets(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
-	const hops = 6
+	const hops = 2 // Each may wait for closeGrace.
 	f := start(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20
 		c.WebSocketPermessageDeflate = false

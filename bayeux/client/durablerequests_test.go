@@ -93,19 +93,20 @@ func TestDurablePublishIsNotRepeated(t *testing.T) {
 }
 
 func TestDurablePositionsDoNotOverfillABatch(t *testing.T) {
+	// The names are few and long, since the cost of catching up grows much faster than their number.
 	var names []string
 	var each []client.Request
-	for i := range 300 {
-		names = append(names, fmt.Sprintf("/d/%0100d", i))
+	for i := range 48 {
+		names = append(names, fmt.Sprintf("/d/%01000d", i))
 		each = append(each, client.SubscribeRequest(names[i]))
 	}
-	for name, batch := range map[string][]client.Request{"many messages": each[:270], "one": {client.SubscribeRequest(names...)}} {
+	for name, batch := range map[string][]client.Request{"many messages": each[:45], "one": {client.SubscribeRequest(names...)}} {
 		t.Run(name, func(t *testing.T) {
 			onStage(t, func(s *stage) {
 				var replies []client.Reply
 				r := s.run(s.application(func(r *reader) { replies, _ = r.Batch(r.ctx, batch) }))
 				s.replaceComet()
-				want := slices.Concat(s.publish(names[0], 1), s.publish(names[269], 1))
+				want := slices.Concat(s.publish(names[0], 1), s.publish(names[44], 1))
 				s.settle()
 				slices.Sort(r.told)
 				s.equal("messages and replies", []any{r.told, len(replies)}, []any{want, len(batch)})

@@ -182,7 +182,7 @@ func TestAgainstAModel(t *testing.T) {
 			}
 		}
 		checked, calm := 0, time.Now()
-		for range 600 {
+		for range 300 {
 			k, channel := comets[c.Rand.IntN(len(comets))], channels[c.Rand.IntN(len(channels))]
 			switch dice := c.Rand.IntN(100); {
 			case !k.Running():

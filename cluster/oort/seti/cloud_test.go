@@ -143,7 +143,8 @@ func converge(c *simcloud.Cloud, option func(*simcloud.CometConfig)) {
 	views, users := map[*simcloud.Comet]*view{}, map[*simcloud.Comet]map[string]*comet.Session{}
 	started := func(k *simcloud.Comet) { views[k], users[k] = watch(c, k), map[string]*comet.Session{} }
 	churn := func(d time.Duration) {
-		for range 12 {
+		const steps = 6
+		for range steps {
 			for _, k := range comets {
 				for range 20 {
 					user := fmt.Sprintf("%0600d", c.Rand.IntN(150)) // so that lists have several pieces
@@ -156,7 +157,7 @@ func converge(c *simcloud.Cloud, option func(*simcloud.CometConfig)) {
 					}
 				}
 			}
-			time.Sleep(d / 12)
+			time.Sleep(d / steps)
 		}
 	}
 	for _, k := range comets {

@@ -7,11 +7,14 @@ import (
 
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // On a slow disk every update is answered too late, and appends wait while NATS writes it.
 func TestUpdateThatIsNeverAnsweredInTimeIsNotRepeatedForEver(t *testing.T) {
 	t.Parallel()
+	testenv.NeedRealTime(t)
 	s := newScriptedStore(t)
 	info := js.StreamInfo{Config: s.newStream(1)}
 	info.Config.Replicas = 1

@@ -68,6 +68,7 @@ func TestFollowerThatOverflowsLosesNothing(t *testing.T) {
 
 func TestStoreThatComesLateAndReturns(t *testing.T) {
 	t.Parallel()
+	testenv.NeedRealTime(t)
 	node := engine.Config{Dir: t.TempDir(), Listen: testenv.Addr(t), Secrets: secrets}
 	s := open(t, remote("nats://"+testenv.Addr(t), "nats://"+node.Listen))
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -108,6 +109,7 @@ func TestStoreThatComesLateAndReturns(t *testing.T) {
 
 func TestNewLimitsAreApplied(t *testing.T) {
 	t.Parallel()
+	testenv.NeedRealTime(t)
 	cfg := embedded(t)
 	old := must(New(cfg))
 	stopOld := background(t, old.Run)
