@@ -116,7 +116,6 @@ func startOn(tb testing.TB, ln net.Listener, dial func() (net.Conn, error), chan
 
 func serve(tb testing.TB, s *Server, ln net.Listener, dial func() (net.Conn, error)) *fixture {
 	if overNetHTTP(tb) {
-
 		return serveBy(tb, s, ln, dial, mounted(s, &http.Server{Handler: s, ConnContext: ConnContext}))
 	}
 	return serveBy(tb, s, ln, dial, s.Serve)

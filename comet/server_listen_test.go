@@ -309,14 +309,12 @@ func TestOverTLS(t *testing.T) {
 // of the comet ends both.
 func TestHeldAndPushedOverTLS(t *testing.T) {
 	t.Parallel()
-	for name, over := range map[string]func(net.Listener, *tls.Config) net.Listener{
-		"parked": TLSListener, "of package tls": tls.NewListener,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			bothWays(t, func(t *testing.T) { testHeldAndPushed(t, startSecured(t, over, nil)) })
-		})
-	}
+	t.Run("TLSListener", func(t *testing.T) {
+		bothWays(t, func(t *testing.T) { testHeldAndPushed(t, startTLS(t, nil)) })
+	})
+	t.Run("of package tls", func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) { testHeldAndPushed(t, startSecured(t, tls.NewListener, nil)) })
+	})
 }
 
 func testHeldAndPushed(t *testing.T, f secured) {

@@ -202,6 +202,21 @@ func TestFrozenReader(t *testing.T) {
 	bothWays(t, func(t *testing.T) { testFrozenReader(t) })
 }
 
+// Two publishers may find the same queue full at once.
+func TestOverflowIsCountedOnce(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := startSweeper(t, nil)
+		session := shake(t, s)
+		for range 2 {
+			s.endOverflowedSession(session, DropQueueBytes)
+		}
+		if n := counter(s.stats.cuts, string(DropQueueBytes)); n != 1 {
+			t.Errorf("%v cuts are counted, want 1", n)
+		}
+	})
+}
+
 // testFrozenReader returns how long the slowest message to another client took.
 func testFrozenReader(t *testing.T) (slowest time.Duration) {
 	f := start(t, func(c *Config) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fasthttp/websocket"
@@ -339,6 +340,33 @@ func TestOldSessionDoesNotTakeTheSocket(t *testing.T) {
 		// A connect does take it, and the client then learns that it has to connect again.
 		c.say(`[{"channel":"/meta/connect","clientId":"` + old + `","id":"later"}]`)
 		mustHold(t, c.hear(), `"id":"held"`, `"successful":true`)
+	})
+}
+
+// If another session takes a socket in the middle of a frame, that frame is finished. The other messages stay with
+// their session.
+func TestFullSocketChangesItsSession(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) {
+			c.WebSocketPermessageDeflate = false
+			c.MaxMessageSize = 1 << 20
+		})
+		c, other := f.ws().shake("/b"), f.connected()
+		const published = 4
+		for range published {
+			publish(f, other, "/b", ofSize(200)) // A frame takes several writes.
+		}
+		c.say(`[{"channel":"/meta/connect","clientId":"` + other + `","id":"taken","advice":{"timeout":0}}]`)
+		synctest.Wait()
+		heard := 0
+		for !strings.Contains(c.hear(), `"id":"taken"`) {
+			heard++
+		}
+		rest := strings.Count(f.post(c.id, connectBody), `"data"`)
+		if heard+rest != published || rest == 0 {
+			t.Errorf("%d messages came on the socket and %d afterwards, want %d in all, and some afterwards", heard, rest, published)
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fasthttp/websocket"
@@ -288,6 +289,32 @@ func TestPingsOfAReader(t *testing.T) {
 			for c.hear() != `[]` {
 			}
 			mustBe(t, receive(t, "the pong", pongs), data)
+		}
+	})
+}
+
+// Nothing may follow a close frame.
+func TestClosingSocketQueuesNoPong(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		k := deafSocket(t)
+		k.close(wsframe.GoingAway, "")
+		synctest.Wait()
+		k.queuePong([]byte("pong"))
+		if k.pong != nil {
+			t.Errorf("the pong %q is queued, want none", k.pong)
+		}
+	})
+}
+
+// An abort may come between a write and its suspension. Nothing would wake that writer again.
+func TestAbortedSocketSuspendsNoWrite(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		k := deafSocket(t)
+		k.abort()
+		if k.suspendWrite(new(inFlightWrite)) {
+			t.Error("the write is suspended, want it to go on and see the abort")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package comet
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -178,6 +179,21 @@ func TestSocketsAreClosedWhenLeaving(t *testing.T) {
 		f.stop()
 		if code := receive(t, "the close", done); code != 1001 {
 			t.Errorf("closed with %d", code)
+		}
+	})
+}
+
+// An upgrade may be complete only after the comet has closed its other sockets.
+func TestSocketThatComesTooLateIsClosed(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.stop()
+		conn, client := net.Pipe()
+		go f.serveSocket(conn, false, true, callerBrowser, nil, nil)
+		got, err := io.ReadAll(client)
+		if want := wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("got %q and the error %v, want %q", got, err, want)
 		}
 	})
 }

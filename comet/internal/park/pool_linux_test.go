@@ -134,9 +134,8 @@ func startSite(t testing.TB, idle time.Duration) *site {
 			t.Error(err)
 		}
 	})
-	probe := s.connect()
-	s.await("the poller to run", func(Stats) bool { _, ok := poller.Conn(probe.TCPConn); return ok })
-	probe.Close()
+	probe, _ := testenv.TCPPair(t) // Any socket will do, and the pool should not see it.
+	s.await("the poller to run", func(Stats) bool { _, ok := poller.Conn(probe); return ok })
 	return s
 }
 
@@ -363,6 +362,18 @@ func TestNoIdleTimeout(t *testing.T) {
 	b.hear("/1")
 }
 
+// Without the poller, a connection waits for its requests in its goroutine.
+func TestWithoutThePoller(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, time.Hour)
+	s.end()
+	b := s.connect()
+	for _, path := range []string{"/1", "/2"} {
+		b.ask(path)
+		b.hear(path)
+	}
+}
+
 // To make room, those that have been idle longest go first.
 func TestEvict(t *testing.T) {
 	t.Parallel()
@@ -380,6 +391,26 @@ func TestEvict(t *testing.T) {
 	if n := s.pool.Evict(0); n != 0 {
 		t.Errorf("%d closed", n)
 	}
+}
+
+// A connection that has a request is no longer among those that have been idle longest.
+func TestRequestRenewsAConnection(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, time.Hour)
+	var all []*browser
+	for i := range 3 {
+		all = append(all, s.connect())
+		s.await("idle", func(n Stats) bool { return n == Stats{Idle: i + 1} })
+	}
+	all[1].ask("/1")
+	all[1].hear("/1")
+	if n := s.pool.Evict(2); n != 2 {
+		t.Errorf("%d closed, want 2", n)
+	}
+	all[0].hearEnd()
+	all[2].hearEnd()
+	all[1].ask("/2")
+	all[1].hear("/2")
 }
 
 // At the end idle connections are closed at once, and those that are held when they
