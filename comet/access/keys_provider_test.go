@@ -187,8 +187,10 @@ func fetchOnce(t *testing.T, cfg Config, server *httptest.Server, path string, t
 	if err != nil {
 		t.Fatal(err)
 	}
+	transport := p.provider.transport.(*http.Transport)
+	transport.DialContext = testenv.Dialer(t)
 	if trust {
-		p.provider.transport.(*http.Transport).TLSClientConfig = server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+		transport.TLSClientConfig = server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	}
 	_, err = p.refreshKeys(context.WithoutCancel(t.Context()))
 	return p, err
@@ -196,30 +198,31 @@ func fetchOnce(t *testing.T, cfg Config, server *httptest.Server, path string, t
 
 func TestFetchOverTLS(t *testing.T) {
 	t.Parallel()
-	keys, _ := keyPair(t, "1")
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch _, password, _ := r.BasicAuth(); {
-		case password != "hush" || r.FormValue("key") != "hush":
-			w.WriteHeader(http.StatusUnauthorized)
-		case r.URL.Path == "/moved":
-			http.Redirect(w, r, "/keys?key=hush", http.StatusFound)
-		default:
-			io.WriteString(w, keys)
+	testenv.Run(t, func(t *testing.T) {
+		keys, _ := keyPair(t, "1")
+		server := testenv.Unstarted(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch _, password, _ := r.BasicAuth(); {
+			case password != "hush" || r.FormValue("key") != "hush":
+				w.WriteHeader(http.StatusUnauthorized)
+			case r.URL.Path == "/moved":
+				http.Redirect(w, r, "/keys?key=hush", http.StatusFound)
+			default:
+				io.WriteString(w, keys)
+			}
+		}))
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.StartTLS()
+		for _, c := range []struct {
+			path  string
+			trust bool
+			want  string
+		}{{"/keys", true, "<nil>"}, {"/keys", false, "certificate"}, {"/moved", true, "status 302"}} {
+			_, err := fetchOnce(t, DefaultConfig(), server, c.path, c.trust)
+			if tokenClaims := fmt.Sprint(err); !strings.Contains(tokenClaims, c.want) || strings.Contains(tokenClaims, "hush") {
+				t.Errorf("%+v: %s", c, tokenClaims)
+			}
 		}
-	}))
-	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	server.StartTLS()
-	defer server.Close()
-	for _, c := range []struct {
-		path  string
-		trust bool
-		want  string
-	}{{"/keys", true, "<nil>"}, {"/keys", false, "certificate"}, {"/moved", true, "status 302"}} {
-		_, err := fetchOnce(t, DefaultConfig(), server, c.path, c.trust)
-		if tokenClaims := fmt.Sprint(err); !strings.Contains(tokenClaims, c.want) || strings.Contains(tokenClaims, "hush") {
-			t.Errorf("%+v: %s", c, tokenClaims)
-		}
-	}
+	})
 }
 
 // The key sets and tokens have the members that these providers give theirs.
@@ -246,40 +249,41 @@ func TestProviders(t *testing.T) {
 			jwt.MapClaims{"aud": "12-ab.apps.example", "sub": "108234567890123456789", "email_verified": true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			published := `{"kty":"oct","kid":"s","k":"` + encode(secret) + `"}`
-			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				io.WriteString(w, `{"keys":[`+published+`,`+c.keys+`]}`)
-			}))
-			defer server.Close()
-			cfg := DefaultConfig()
-			cfg.Issuer, cfg.Audience, c.claims["iss"] = c.iss, []string{c.aud}, c.iss
-			p, err := fetchOnce(t, cfg, server, "/keys", false)
-			if err != nil {
-				t.Fatal(err)
-			}
-			verify := func(method jwt.SigningMethod, key any, kid string) (Claims, Denial) {
-				claims, _, why := p.verifier.Load().verify(sign(t, method, key, withClaims(c.claims), map[string]any{"kid": kid}))
-				return claims, why
-			}
-			claims, why := verify(jwt.SigningMethodRS256, rsaKey, "k")
-			rules, err := NewRules([]Rule{{Channel: c.rule, Allow: []Operation{Subscribe}}})
-			if why != "" || err != nil || rules.Decide(Subscribe, c.channel, claims) != Granted {
-				t.Errorf("refused: %q, %v", why, err)
-			}
-			for name, bad := range map[string]struct {
-				method jwt.SigningMethod
-				key    any
-				kid    string
-			}{
-				"the published secret":       {jwt.SigningMethodHS256, secret, "s"},
-				"the public key as a secret": {jwt.SigningMethodHS256, x509.MarshalPKCS1PublicKey(&rsaKey.PublicKey), "k"},
-				"the key for encryption":     {jwt.SigningMethodRS256, rsaKey, "e"},
-				"no signature":               {jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, "k"},
-			} {
-				if _, why := verify(bad.method, bad.key, bad.kid); why == "" {
-					t.Errorf("%s is accepted", name)
+			testenv.Run(t, func(t *testing.T) {
+				published := `{"kty":"oct","kid":"s","k":"` + encode(secret) + `"}`
+				server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+					io.WriteString(w, `{"keys":[`+published+`,`+c.keys+`]}`)
+				}))
+				cfg := DefaultConfig()
+				cfg.Issuer, cfg.Audience, c.claims["iss"] = c.iss, []string{c.aud}, c.iss
+				p, err := fetchOnce(t, cfg, server, "/keys", false)
+				if err != nil {
+					t.Fatal(err)
 				}
-			}
+				verify := func(method jwt.SigningMethod, key any, kid string) (Claims, Denial) {
+					claims, _, why := p.verifier.Load().verify(sign(t, method, key, withClaims(c.claims), map[string]any{"kid": kid}))
+					return claims, why
+				}
+				claims, why := verify(jwt.SigningMethodRS256, rsaKey, "k")
+				rules, err := NewRules([]Rule{{Channel: c.rule, Allow: []Operation{Subscribe}}})
+				if why != "" || err != nil || rules.Decide(Subscribe, c.channel, claims) != Granted {
+					t.Errorf("refused: %q, %v", why, err)
+				}
+				for name, bad := range map[string]struct {
+					method jwt.SigningMethod
+					key    any
+					kid    string
+				}{
+					"the published secret":       {jwt.SigningMethodHS256, secret, "s"},
+					"the public key as a secret": {jwt.SigningMethodHS256, x509.MarshalPKCS1PublicKey(&rsaKey.PublicKey), "k"},
+					"the key for encryption":     {jwt.SigningMethodRS256, rsaKey, "e"},
+					"no signature":               {jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, "k"},
+				} {
+					if _, why := verify(bad.method, bad.key, bad.kid); why == "" {
+						t.Errorf("%s is accepted", name)
+					}
+				}
+			})
 		})
 	}
 }

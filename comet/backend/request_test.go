@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,79 +101,80 @@ func TestWidest(t *testing.T) {
 
 func TestOverHTTP(t *testing.T) {
 	t.Parallel()
-	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, password, _ := r.BasicAuth(); password != "hunter2" {
-			t.Errorf("%s has the password %q", r.URL.Path, password)
-		}
-		body, _ := io.ReadAll(r.Body)
-		keys, _ := parseSecrets(secret)
-		id, at := r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp")
-		seconds, _ := strconv.ParseInt(at, 10, 64)
-		if id == "" || time.Since(time.Unix(seconds, 0)).Abs() > time.Hour || r.Header.Get("webhook-signature") != sign(keys, id, at, body) {
-			t.Errorf("%s is not signed: %v", body, r.Header)
-		}
-		switch r.URL.Path {
-		case "/redirect":
-			w.Header().Set("Location", "/yes")
-			w.WriteHeader(http.StatusTemporaryRedirect)
-		case "/cut":
-			w.Header().Set("Content-Length", "100")
-		case "/echo":
-			w.Write(body)
-			return
-		}
-		io.WriteString(w, `{"allow":true}`)
-		for r.URL.Path == "/endless" && r.Context().Err() == nil {
-			io.WriteString(w, strings.Repeat(" ", 4096))
+	testenv.Run(t, func(t *testing.T) {
+		handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if _, password, _ := r.BasicAuth(); password != "hunter2" {
+				t.Errorf("%s has the password %q", r.URL.Path, password)
+			}
+			body, _ := io.ReadAll(r.Body)
+			keys, _ := parseSecrets(secret)
+			id, at := r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp")
+			seconds, _ := strconv.ParseInt(at, 10, 64)
+			if id == "" || time.Since(time.Unix(seconds, 0)).Abs() > time.Hour || r.Header.Get("webhook-signature") != sign(keys, id, at, body) {
+				t.Errorf("%s is not signed: %v", body, r.Header)
+			}
+			switch r.URL.Path {
+			case "/redirect":
+				w.Header().Set("Location", "/yes")
+				w.WriteHeader(http.StatusTemporaryRedirect)
+			case "/cut":
+				w.Header().Set("Content-Length", "100")
+			case "/echo":
+				w.Write(body)
+				return
+			}
+			io.WriteString(w, `{"allow":true}`)
+			for r.URL.Path == "/endless" && r.Context().Err() == nil {
+				io.WriteString(w, strings.Repeat(" ", 4096))
+			}
+		})
+		plain, untrusted := testenv.Serve(t, handler).URL, testenv.Unstarted(t, handler)
+		untrusted.Config.ErrorLog = zap.NewStdLog(zap.NewNop())
+		untrusted.StartTLS()
+		for url, want := range map[string]string{
+			plain + "/yes": "yes", plain + "/redirect": "-", plain + "/cut": "-", plain + "/echo": "-", plain + "/endless": "-",
+			untrusted.URL + "/yes": "-", untrusted.URL + "/trusted": "yes", "http://" + testenv.Addr(t) + "/": "-",
+		} {
+			core, logged := observer.New(zap.DebugLevel)
+			c := newClient(t, Config{URL: strings.Replace(url, "//", "//me:hunter2@", 1) + "?hunter2", Log: zap.New(core)})
+			transport := c.cfg.Transport.(*http.Transport)
+			transport.DialContext = testenv.Dialer(t)
+			if strings.HasSuffix(url, "/trusted") {
+				transport.TLSClientConfig = untrusted.Client().Transport.(*http.Transport).TLSClientConfig
+			}
+			if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != want || errors.Is(err, errTooLarge) != strings.HasSuffix(url, "/endless") {
+				t.Errorf("%s: %v", url, err)
+			}
+			if text := fmt.Sprint(logged.All()); strings.Contains(text, "hunter2") || (logged.Len() == 1) != (want == "-") {
+				t.Errorf("%s: the log has %s", url, text)
+			}
 		}
 	})
-	plain, untrusted := testenv.Serve(t, handler).URL, httptest.NewUnstartedServer(handler)
-	untrusted.Config.ErrorLog = zap.NewStdLog(zap.NewNop())
-	untrusted.StartTLS()
-	defer untrusted.Close()
-	for url, want := range map[string]string{
-		plain + "/yes": "yes", plain + "/redirect": "-", plain + "/cut": "-", plain + "/echo": "-", plain + "/endless": "-",
-		untrusted.URL + "/yes": "-", untrusted.URL + "/trusted": "yes", "http://" + testenv.Addr(t) + "/": "-",
-	} {
-		core, logged := observer.New(zap.DebugLevel)
-		c := newClient(t, Config{URL: strings.Replace(url, "//", "//me:hunter2@", 1) + "?hunter2", Log: zap.New(core)})
-		c.permits.timeout = time.Minute
-		transport := c.cfg.Transport.(*http.Transport)
-		transport.TLSHandshakeTimeout = time.Minute
-		if strings.HasSuffix(url, "/trusted") {
-			transport.TLSClientConfig = untrusted.Client().Transport.(*http.Transport).TLSClientConfig
-		}
-		if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != want || errors.Is(err, errTooLarge) != strings.HasSuffix(url, "/endless") {
-			t.Errorf("%s: %v", url, err)
-		}
-		if text := fmt.Sprint(logged.All()); strings.Contains(text, "hunter2") || (logged.Len() == 1) != (want == "-") {
-			t.Errorf("%s: the log has %s", url, text)
-		}
-	}
 }
 
 // The backend dies on the second request, which comes over a kept connection.
 func TestOnlyCallsAreNeverRepeated(t *testing.T) {
 	t.Parallel()
-	for _, call := range []bool{true, false} {
-		var requests atomic.Int64
-		c := newClient(t, Config{URL: testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body)
-			if requests.Add(1) == 2 {
-				panic(http.ErrAbortHandler)
+	testenv.Run(t, func(t *testing.T) {
+		for _, call := range []bool{true, false} {
+			var requests atomic.Int64
+			c := newClient(t, Config{URL: testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				if requests.Add(1) == 2 {
+					panic(http.ErrAbortHandler)
+				}
+				io.WriteString(w, `{"allow":true}`)
+			})).URL})
+			c.cfg.Transport.(*http.Transport).DialContext = testenv.Dialer(t)
+			l := c.permits
+			if call {
+				l = c.calls
 			}
-			io.WriteString(w, `{"allow":true}`)
-		})).URL})
-		c.cfg.Transport.(*http.Transport).IdleConnTimeout = 0
-		l := c.permits
-		if call {
-			l = c.calls
+			if first, second := c.try(t.Context(), l, "ann"), c.try(t.Context(), l, "ann"); first != nil || (second != nil) != call {
+				t.Errorf("call %v: %v, then %v, after %d requests", call, first, second, requests.Load())
+			}
 		}
-		l.timeout = time.Minute
-		if first, second := c.try(t.Context(), l, "ann"), c.try(t.Context(), l, "ann"); first != nil || (second != nil) != call {
-			t.Errorf("call %v: %v, then %v, after %d requests", call, first, second, requests.Load())
-		}
-	}
+	})
 }
 
 // fake is a backend that says yes with a status, after a delay.
