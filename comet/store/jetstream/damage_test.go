@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const streamDir = "jetstream/$G/streams/halley-default"
@@ -169,6 +170,9 @@ func TestLoneNodeServesWhatIsWhole(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if c.running {
+				testenv.NeedRealTime(t)
+			}
 			dir := copyDir(t, whole)
 			stream := filepath.Join(dir, streamDir)
 			var left []byte
