@@ -430,7 +430,7 @@ func TestParkingUnderFire(t *testing.T) {
 	t.Parallel()
 	f := start(t, func(c *Config) { c.SweepPeriod = 3 * time.Millisecond })
 	publisher := f.connected()
-	last := testenv.Clients(160)
+	last := testenv.Clients(testenv.Rounds(160, 400))
 	stop := make(chan struct{})
 	var clients, publishing sync.WaitGroup
 	for range 8 {
@@ -546,7 +546,7 @@ func TestHangupsUnderFire(t *testing.T) {
 	for range 8 {
 		id := f.connected("/b")
 		clients.Go(func() {
-			for range testenv.Clients(32) {
+			for range testenv.Clients(testenv.Rounds(32, 80)) {
 				conn, err := f.dial()
 				if err != nil {
 					t.Error(err)

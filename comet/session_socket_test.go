@@ -165,7 +165,7 @@ func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
 func TestTakeoverOfFullSockets(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.Epoll)
-	const hops = 2 // Each may wait for closeGrace.
+	hops := testenv.Rounds(2, 6) // Each may wait for closeGrace.
 	f := start(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20
 		c.WebSocketPermessageDeflate = false
@@ -261,7 +261,7 @@ func testSocketsComeAndGo(t *testing.T) {
 			}
 		})
 	}
-	each := testenv.Clients(16)
+	each := testenv.Clients(testenv.Rounds(16, 24))
 	for range 8 {
 		clients.Go(func() {
 			var id string

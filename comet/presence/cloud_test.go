@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // withPresence is an option for comets. They believe what a handshake says about its user.
@@ -182,7 +183,7 @@ func TestAgainstAModel(t *testing.T) {
 			}
 		}
 		checked, calm := 0, time.Now()
-		for range 300 {
+		for range testenv.Rounds(300, 600) {
 			k, channel := comets[c.Rand.IntN(len(comets))], channels[c.Rand.IntN(len(channels))]
 			switch dice := c.Rand.IntN(100); {
 			case !k.Running():

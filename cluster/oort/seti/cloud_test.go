@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const odd = "\"O'Neil\" a/b\\c\r\n\x00<Юля> 李 \u2028\U0001F600"
@@ -143,7 +144,7 @@ func converge(c *simcloud.Cloud, option func(*simcloud.CometConfig)) {
 	views, users := map[*simcloud.Comet]*view{}, map[*simcloud.Comet]map[string]*comet.Session{}
 	started := func(k *simcloud.Comet) { views[k], users[k] = watch(c, k), map[string]*comet.Session{} }
 	churn := func(d time.Duration) {
-		const steps = 6
+		steps := testenv.Rounds(6, 12)
 		for range steps {
 			for _, k := range comets {
 				for range 20 {
@@ -157,7 +158,7 @@ func converge(c *simcloud.Cloud, option func(*simcloud.CometConfig)) {
 					}
 				}
 			}
-			time.Sleep(d / steps)
+			time.Sleep(d / time.Duration(steps))
 		}
 	}
 	for _, k := range comets {
