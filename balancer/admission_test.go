@@ -207,6 +207,7 @@ func TestTooManyRequestsOfAnAddress(t *testing.T) {
 // Nine thousand clients reconnect at once, and retry immediately when refused. Admissions never exceed the rate, no
 // wait exceeds its limit, and all clients are admitted in the time that the rate requires.
 func TestAdmissionOfNineThousandClients(t *testing.T) {
+	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		const clients, rate, accepting = 9000, 200, 3
 		conf := DefaultConfig()
@@ -265,6 +266,7 @@ func TestAdmissionOfNineThousandClients(t *testing.T) {
 
 // Each network has its own handshake rate, which does not affect other networks.
 func TestHandshakeRateOfANetwork(t *testing.T) {
+	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		conf := DefaultConfig()
 		conf.HandshakeRatePrefix, conf.Routing.IPPrefix4 = 10, 24
@@ -300,6 +302,7 @@ func TestHandshakeRateOfANetwork(t *testing.T) {
 
 // An address over its request rate is told when to retry.
 func TestRequestsPerIP(t *testing.T) {
+	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		conf := DefaultConfig()
 		a := newAdmission(time.Now)

@@ -65,6 +65,7 @@ func (b blockingJob) Run(w *workerpool.Worker) {
 
 // A connection that blocks on the rest of its request frees its worker at once.
 func TestHandoffFreesItsWorker(t *testing.T) {
+	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		var workers workerpool.Pool
 		n := 10 * runtime.GOMAXPROCS(0)

@@ -74,7 +74,7 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 		conn := testenv.Dial(t, b.addr)
 		io.WriteString(conn, c.sent)
 		if c.hangUp {
-			conn.(testenv.Conn).CloseWrite()
+			conn.CloseWrite()
 		}
 		conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 		all, err := io.ReadAll(conn)

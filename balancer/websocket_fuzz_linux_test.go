@@ -188,7 +188,7 @@ func (rig *socketRig) play(t *testing.T, name string, deflate bool, says []byte,
 		conn.SetReadDeadline(time.Now().Add(time.Millisecond)) // the parts arrive apart, and a move can begin
 		got.ReadFrom(from)
 	}
-	conn.(testenv.Conn).CloseWrite()
+	conn.CloseWrite()
 	conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := got.ReadFrom(from); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the WebSocket does not end")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestProberSharesOnlyResultsThatApply(t *testing.T) {
+	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		var p prober
 		outcomes := make(chan probeOutcome)
