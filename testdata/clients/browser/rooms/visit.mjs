@@ -120,7 +120,11 @@ const homes = await Promise.all(
     ),
 );
 const victim = homes.find((home, i) => homes.indexOf(home) !== i) ?? assert.fail('no comet has two users');
-const sleeper = users[homes.lastIndexOf(victim)];
+const isAtVictim = (/** @type {User} */ user) => homes[users.indexOf(user)] === victim;
+const speakers = users.filter((user) => user !== cat); // cat has used up her limit on messages
+const mover = speakers.find(isAtVictim) ?? assert.fail('nobody at the comet can speak');
+const bystander = speakers.find((user) => !isAtVictim(user)) ?? mover;
+const sleeper = users.find((user) => isAtVictim(user) && user !== mover) ?? assert.fail('nobody at the comet can sleep');
 const awake = users.filter((user) => user !== sleeper);
 const guest = await User.logIn(browser, origin, 'fay', 'websocket');
 await guest.shows('#messages span', lobby); // from before she came
@@ -128,8 +132,6 @@ await allShow(users, '#users span', names([...users, guest]));
 for (const user of users) user.lists = [];
 
 const wake = await sleeper.sleep();
-const mover = users[homes.indexOf(victim)];
-const bystander = users.find((_, i) => homes[i] !== victim) ?? mover;
 process.kill(Number(find(`kill -9 (\\d+) .* ${new URL(victim).host}\\n`)), 'SIGKILL');
 for (let i = 1; i <= 5; i++) {
     const speaker = i % 2 ? bystander : mover; // the first speaks while the other is on the way
