@@ -149,7 +149,7 @@ func hasSentNothing(conn net.Conn) bool {
 // wrapConn wraps an accepted TCP connection in a clientConn. Other connections are returned unchanged.
 func (s *connSet) wrapConn(conn net.Conn) net.Conn {
 	if tcp, ok := asTCP(conn); ok {
-		return &clientConn{tcpConn: tcp, clients: s}
+		return newClientConn(tcp, s)
 	}
 	return conn
 }
@@ -159,6 +159,7 @@ func (s *connSet) wrapConn(conn net.Conn) net.Conn {
 // forwarded as complete.
 type clientConn struct {
 	tcpConn
+	kernelSocket
 	clients             *connSet
 	proxiedAddr         net.Addr    // client address reported by a proxy; nil means the peer's
 	sentData            atomic.Bool // the client has sent data

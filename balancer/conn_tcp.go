@@ -28,18 +28,23 @@ func asTCP(conn net.Conn) (tcpConn, bool) {
 	return nil, false
 }
 
-// socket returns the kernel's connection, or nil if c is simulated. Simulated connections never reach an event loop.
-func (c *clientConn) socket() *net.TCPConn {
-	tcp, _ := c.tcpConn.(*net.TCPConn)
-	return tcp
-}
+// kernelSocket is the connection of the kernel, or nil for a simulated one, which never reaches an event loop.
+// A clientConn embeds it one level below its tcpConn. So it supplies only the remaining methods, such as SetKeepAlive,
+// which a program's own handler may look for.
+type kernelSocket struct{ *net.TCPConn }
 
 // SyscallConn implements [syscall.Conn].
-func (c *clientConn) SyscallConn() (syscall.RawConn, error) {
-	if tcp := c.socket(); tcp != nil {
-		return tcp.SyscallConn()
+func (s kernelSocket) SyscallConn() (syscall.RawConn, error) {
+	if s.TCPConn == nil {
+		return nil, errors.ErrUnsupported
 	}
-	return nil, errors.ErrUnsupported
+	return s.TCPConn.SyscallConn()
+}
+
+func newClientConn(tcp tcpConn, clients *connSet) *clientConn {
+	c := &clientConn{tcpConn: tcp, clients: clients}
+	c.TCPConn, _ = tcp.(*net.TCPConn)
+	return c
 }
 
 // withoutLayers returns the TCP connection below a client's connection, or conn itself if it is of another kind.

@@ -78,7 +78,7 @@ type clientSocket struct {
 }
 
 func (c *clientConn) toClientSocket() clientSocket {
-	s := clientSocket{TCPConn: c.socket(), slot: c.slot, proxiedAddr: c.proxiedAddr}
+	s := clientSocket{TCPConn: c.TCPConn, slot: c.slot, proxiedAddr: c.proxiedAddr}
 	if c.tls != nil {
 		s.tls = c.tls.clientTLS
 	}
@@ -363,7 +363,10 @@ func (s clientSocket) clientAddr() netip.Addr {
 // submitToServer gives a connection to the server, for the request that has begun on it.
 func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
 	h.loop, h.rawRequest = l, h.unread
-	c := &clientConn{tcpConn: s.TCPConn, clients: l.b.clients, proxiedAddr: s.proxiedAddr, slot: s.slot, handoff: h}
+	c := newClientConn(s.TCPConn, l.b.clients)
+	c.proxiedAddr = s.proxiedAddr
+	c.slot = s.slot
+	c.handoff = h
 	if s.tls != nil {
 		c.tls = &tlsConn{clientTLS: s.tls, raw: c}
 		s.tls.SetConn(c)

@@ -38,31 +38,31 @@ func TestShortLivedOfANetwork(t *testing.T) {
 
 // The backoff also applies to answers on the fast path.
 func TestShortLivedOnTheFastPath(t *testing.T) {
-	testenv.Run(t, func(t *testing.T) {
-		var sessions atomic.Int64
-		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-			if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "handshake") {
-				fmt.Fprintf(w, `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"s%d"}]`, sessions.Add(1))
-				return
-			}
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake"}}]`)
-		})
-		b := runBalancer(t, quickConfig(), gossipOf(a))
-		began := time.Now()
-		for n := range 3 {
-			conn := b.connection()
-			br := bufio.NewReader(conn)
-			io.WriteString(conn, rawRequest(handshakeBody))
-			httpAnswer(t, br)
-			io.WriteString(conn, rawRequest(connectBody("1", fmt.Sprintf("s%d", n+1))))
-			if _, got := httpAnswer(t, br); !strings.Contains(got, "402::") {
-				t.Fatal(got)
-			}
+	needsFastPath(t)
+	var sessions atomic.Int64
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "handshake") {
+			fmt.Fprintf(w, `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"s%d"}]`, sessions.Add(1))
+			return
 		}
-		if took := time.Since(began); took < 3*tarpit.First {
-			t.Errorf("three sessions were lost within %v", took)
-		}
+		io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake"}}]`)
 	})
+	b := runBalancer(t, quickConfig(), gossipOf(a))
+	began := time.Now()
+	for n := range 3 {
+		conn := b.connection()
+		br := bufio.NewReader(conn)
+		io.WriteString(conn, rawRequest(handshakeBody))
+		httpAnswer(t, br)
+		io.WriteString(conn, rawRequest(connectBody("1", fmt.Sprintf("s%d", n+1))))
+		if _, got := httpAnswer(t, br); !strings.Contains(got, "402::") {
+			t.Fatal(got)
+		}
+	}
+	if took := time.Since(began); took < 3*tarpit.First {
+		t.Errorf("three sessions were lost within %v", took)
+	}
+	b.until("the fast path has counted an answer", func() bool { return b.fastAnswers() > 0 })
 }
 
 // The backoff also applies when the balancer itself reports the loss.

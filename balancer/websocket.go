@@ -96,7 +96,7 @@ func (m *recentMoves) allow(now time.Time) bool {
 func (b *Balancer) isMovableUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	c := clientConnOf(ctx.Conn())
-	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && c.socket() != nil
+	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && c.TCPConn != nil
 	return canWaitInLoop && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
 

@@ -145,7 +145,7 @@ func (b *Balancer) tunnelSides(client net.Conn, w *upstream.Conn) tunnel.Sides {
 	}
 	c := clientConnOf(client)
 	if c != nil && c.tls != nil && w.Upload == nil {
-		s.ClientSocket, s.ClientTLS = c.socket(), c.tls.TLS
+		s.ClientSocket, s.ClientTLS = c.TCPConn, c.tls.TLS
 	}
 	s.OnAdopted = func() func() {
 		if c != nil {
@@ -258,7 +258,7 @@ func plainTCP(conn net.Conn) *net.TCPConn {
 	case *net.TCPConn:
 		return c
 	case *clientConn:
-		return c.socket()
+		return c.TCPConn
 	}
 	return nil
 }

@@ -16,8 +16,8 @@ const connectRules = `rules:
   - {channel: /limited, allow: [publish], who: authenticated, limit: {messages: 1, per: 1h}}
 `
 
+// It does not run beside the browsers of other tests, because its client has two seconds to renew a token.
 func TestConnectThroughTheBalancer(t *testing.T) {
-	t.Parallel()
 	c := cloud.New(t)
 	c.APIToken = strings.Repeat("t", 40)
 	secret := strings.Repeat("s", 40)
