@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -71,8 +72,9 @@ type slots struct {
 // slot belongs to a test and to its subtests, which may still be waiting for it.
 type slot struct {
 	// await returns the function that frees the slot. Only its first call takes one.
-	await func() (free func(), err error)
-	users int // guarded by slots.mu
+	await    func() (free func(), err error)
+	users    int         // guarded by slots.mu
+	isLocked atomic.Bool // await has returned
 }
 
 func newSlots(dir string, count int) *slots {
@@ -86,6 +88,7 @@ func (s *slots) take(tb testing.TB) {
 	if err != nil {
 		tb.Fatalf("take a slot: %v", err)
 	}
+	own.isLocked.Store(true)
 	if isNew {
 		tb.Cleanup(func() {
 			if isLast := s.leave(tb.Name()); isLast {
@@ -104,8 +107,11 @@ func (s *slots) join(test string) (own *slot, isNew bool) {
 	}
 	own = &slot{await: sync.OnceValues(s.lockAny)}
 	for holder, held := range s.holders {
-		// A subtest may also start a process in the name of its parent.
-		if strings.HasPrefix(test, holder+"/") || strings.HasPrefix(holder, test+"/") {
+		// A subtest may also start a process in the name of its parent. The parent must not wait for the slot of another
+		// subtest then, which may be waiting for this one to end.
+		isParent := strings.HasPrefix(test, holder+"/")
+		isRunningSubtest := strings.HasPrefix(holder, test+"/") && held.isLocked.Load()
+		if isParent || isRunningSubtest {
 			own = held
 		}
 	}
