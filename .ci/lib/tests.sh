@@ -16,13 +16,20 @@ race_tools='/(e2e|examples|internal/crowd)(/|$)'
 race_product() { race $(go list ./... | grep -vE "$race_tools"); }
 race_others() { race $(go list ./... | grep -E "$race_tools"); }
 
-# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets, plain and over TLS. The stage
-# race tests the rest of the product thoroughly, which leaves the tools.
+# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets, plain and over TLS. The other
+# packages that have more to test in a thorough run go with the first.
 sockets() {
-	local others status=0
-	others=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '' | grep -E "$race_tools")
-	thoroughly ./balancer $others || status=1
+	local packages status=0
+	packages=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '') || return 1
+	thoroughly $packages || status=1
 	HALLEY_TEST_TLS=on thoroughly ./balancer || status=1
+	return $status
+}
+
+portable() {
+	local status=0
+	.ci/portable || status=1
+	HALLEY_TEST_THOROUGH=on .ci/portable ./balancer ./comet || status=1
 	return $status
 }
 
@@ -43,7 +50,7 @@ packages_with() {
 # bounds TAGS: one package after the other, without the race detector. Limits are asserted as they are written.
 bounds() {
 	local packages
-	packages=$(packages_with '^func Test\w*Bound' "$1") || return 1
+	packages=$(packages_with '^//go:build.*\bbounds\b' "$1") || return 1
 	HALLEY_STRICT=1 go_test -tags "$1" -p 1 -timeout 15m -run Bound $packages
 }
 

@@ -32,6 +32,5 @@
 // 1012 where it would have moved it. Comets park no connections. Hang-ups of waiting clients are noticed on Linux only.
 // A frozen process's timers keep running, so freezing a balancer is not like stopping it.
 //
-// If a test hangs in real time, some goroutine is waiting for a mutex whose holder waits for the network or a timer.
-// The clock of a bubble does not advance then.
+// Package testenv says what to look for if a test hangs.
 package simcloud

@@ -9,9 +9,9 @@
 // # Real time
 //
 // Real sockets are for tests of the kernel, an event loop or a process. Such a test waits for conditions, and lifts the
-// timeouts that it does not test. If it depends on a real timeout all the same, it calls [NeedRealTime]. Limits on
-// memory are asserted behind the build tag bounds, and limits on real time behind bounds and full, by tests with Bound
-// in their names.
+// timeouts that it does not test. If it depends on a real timeout all the same, it calls [NeedRealTime]. Tight
+// limits on memory are asserted behind the build tag bounds, and those on real time behind bounds and full, by tests
+// with Bound in their names.
 //
 // The tests also pass on macOS, which has no epoll and only one IPv4 address on loopback. A test of something that
 // only Linux has calls [NeedLinux]. [LoopbackIP] and [SocketPath] give addresses that work everywhere.

@@ -40,7 +40,8 @@ func AllowSockets() { socketsAllowed = true }
 var virtualOnly sync.Map
 
 // NeedVirtualTime exempts a test from [AllowSockets], because it waits for long, asserts exact times or uses [Network].
-// Call it before [Run], in place of t.Parallel. A run on real sockets repeats such a test only for the race detector.
+// Call it in place of t.Parallel, in the test or subtest that calls [Run]. A run on real sockets skips such a test,
+// except under the race detector.
 func NeedVirtualTime(t *testing.T) {
 	t.Helper()
 	if onSockets() && !Race {
