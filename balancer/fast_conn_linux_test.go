@@ -259,10 +259,10 @@ func TestFastPathSlowReader(t *testing.T) {
 
 // A client that does not read is closed after write-timeout.
 func TestFastPathWriteTimeout(t *testing.T) {
-	testenv.NeedRealTime(t)
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quickConfig()
-	cfg.Limits.WriteTimeout = 50 * time.Millisecond
+	cfg.Limits.WriteTimeout = 50 * time.Millisecond // It starts only with the answer, which the client never reads.
 	b, _ := startWithSlowClient(t, cfg)
 	b.until("it is hung up on", func() bool { return b.fastAnswers() == 1 && b.fast.len() == 0 })
 }

@@ -302,6 +302,76 @@ func TestFastPathReadTimeout(t *testing.T) {
 	}
 }
 
+// startWithHeldAnswer starts a balancer whose timeouts are lifted, and returns it with a connection on its fast path.
+// The comet answers once release is called.
+func startWithHeldAnswer(t *testing.T) (b *testBalancer, conn net.Conn, release func()) {
+	t.Helper()
+	released := make(chan struct{})
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		select {
+		case <-released:
+			io.WriteString(w, "[]")
+		case <-r.Context().Done():
+		}
+	})
+	cfg := quickConfig()
+	cfg.Limits.ReadTimeout, cfg.Limits.WriteTimeout, cfg.Limits.IdleTimeout = time.Hour, time.Hour, time.Hour
+	cfg.Limits.UpstreamTimeout, cfg.Limits.ConnectTimeout = time.Hour, time.Hour
+	b = startWithComets(t, cfg, a)
+	conn = b.wrapTLS(testenv.Dial(t, b.ownAddr()))
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	b.untilFast("the connection is on the fast path", func(*fastConn) bool { return true })
+	return b, conn, func() { close(released) }
+}
+
+// After an answer, a connection has idle-timeout for its next request, whatever read-timeout is.
+func TestFastPathIdleTimeout(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b, conn, release := startWithHeldAnswer(t)
+	io.WriteString(conn, rawRequest(publishBody("1", "x")))
+	b.untilFast("the request is forwarded", func(c *fastConn) bool { return c.state == clientForwarded })
+	b.setLimits(func(l *Limits) { l.IdleTimeout = time.Millisecond })
+	release()
+	br := bufio.NewReader(conn)
+	if _, body := httpAnswer(t, br); body != "[]" {
+		t.Errorf("got the answer %q, want []", body)
+	}
+	if rest, err := io.ReadAll(br); err != nil || len(rest) > 0 {
+		t.Errorf("got %q and the error %v after the answer, want the end of the connection", rest, err)
+	}
+}
+
+// Once a poll has been read, read-timeout no longer applies to it.
+func TestFastPathPollOutlastsReadTimeout(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	const timeout = time.Millisecond
+	b, conn, release := startWithHeldAnswer(t)
+	b.setLimits(func(l *Limits) { l.ReadTimeout = timeout })
+	poll := []byte(rawRequest(connectBody("1", "x")))
+	b.inLoops(func(l *fastLoop) {
+		if c := l.first; c != nil { // Both parts come in one turn of the loop, so the timeout cannot pass between them.
+			c.handleRequest(poll[:40])
+			c.handleRequest(poll)
+		}
+	})
+	b.until("the loop's clock has passed the timeout", func() bool {
+		passed := true
+		b.inLoops(func(l *fastLoop) { passed = passed && (l.first == nil || l.since(l.first.began) > timeout) })
+		return passed
+	})
+	b.syncLoops() // A loop handles its deadlines at the end of a turn.
+	if n := b.fast.len(); n != 1 {
+		t.Fatalf("got %d connections on the fast path, want that of the poll", n)
+	}
+	release()
+	if _, body := httpAnswer(t, bufio.NewReader(conn)); body != "[]" {
+		t.Errorf("got the answer %q, want []", body)
+	}
+}
+
 // A connection with a partial head can be evicted, and one loop closes an idle connection when another needs room.
 func TestFastPathMakesRoom(t *testing.T) {
 	t.Parallel()
