@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -82,6 +83,26 @@ func TestDrainAndUndrain(t *testing.T) {
 		}
 		if got := c.end(t); got != cli.ExitDone {
 			t.Errorf("status %d: %s", got, c.stderr.String())
+		}
+	})
+}
+
+func TestWaitPrintsOnlyChangesOfTheProgress(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		steps := []string{`"polls":1`, `"polls":1`, `"polls":2`, `"polls":2`, `"polls":3,"done":true`} // These are the moved clients.
+		var asked atomic.Int64
+		server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/balancers" {
+				io.WriteString(w, "[]")
+				return
+			}
+			fmt.Fprintf(w, `[{"name":"a","state":"draining","drain":{%s}}]`, steps[min(int(asked.Add(1)), len(steps))-1])
+		}))
+		const line = "clients moved: %d (forced: 0), polls left: 0, WebSockets left: 0\n"
+		want := fmt.Sprintf(line+line+line, 1, 2, 3)
+		if status, out, said := runProgram(t, nil, "drain", "a", "--wait", "--admin", server.Listener.Addr().String()); status != 0 || out != want {
+			t.Errorf("got the status %d, %q and %q, want 0 and %q", status, out, said, want)
 		}
 	})
 }
