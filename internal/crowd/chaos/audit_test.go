@@ -165,6 +165,31 @@ func TestStoreTimeoutIsNoRefusal(t *testing.T) {
 	}
 }
 
+// A refused message is due to no client, so the run ends without waiting for it.
+func TestAuditDoesNotWaitForARefusedMessage(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		f.Durable = true
+		f.Refuse = func(_ string, n int, m *bayeux.Message) string {
+			if strings.HasPrefix(m.Channel, "/chaos/") && n == 2 {
+				return "403::publish_denied"
+			}
+			return ""
+		}
+		cfg := quickConfig(f.URL)
+		cfg.Resume, cfg.Clients, cfg.Rooms, cfg.Rate, cfg.Grace = true, 4, 1, 20, time.Minute
+		began := time.Now()
+		r := mustRun(t, cfg)
+		if took := time.Since(began); took >= cfg.Grace {
+			t.Errorf("the run took %v, want less than its grace of %v", took, cfg.Grace)
+		}
+		if err := r.Broken(); err != nil || r.Total.Refused != 1 {
+			t.Errorf("got the error %v and %d refusals, want no error and 1", err, r.Total.Refused)
+		}
+	})
+}
+
 func TestOrderOfArrival(t *testing.T) {
 	c, want := newLoneClient(t, Kind{}, nil), []int64{0, 4, 2, 1, 5, 9, 7, 3}
 	c.audit = &clientAudit{}
