@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -81,6 +82,31 @@ func TestFaultsAreCounted(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The wait for messages in transit lasts as long as they keep coming. Otherwise a server's backlog would count as lost.
+func TestABacklogIsAwaited(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const backlog = 10
+		r := &run{cfg: DefaultConfig(), begin: time.Now(), meter: newMeter(), rooms: []*room{newRoom("/a", 0, 0)}, clients: []*client{{}}}
+		r.rooms[0].Published.Store(backlog)
+		var delivering sync.WaitGroup
+		defer delivering.Wait()
+		delivering.Go(func() {
+			for range backlog {
+				time.Sleep(r.cfg.Timeout / 10) // This is half of the silence that ends the wait.
+				sh := &r.meter.shards[0]
+				sh.mu.Lock()
+				sh.first++
+				sh.mu.Unlock()
+			}
+		})
+		err := r.awaitInTransit(t.Context())
+		if got := r.meter.totalCounts().first; err != nil || got != backlog {
+			t.Errorf("the wait ended after %d deliveries with the error %v, want %d and no error", got, err, backlog)
+		}
+	})
 }
 
 // In a closed loop nobody waits for a client that is gone.
