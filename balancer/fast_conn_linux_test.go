@@ -269,7 +269,7 @@ func TestFastPathWriteTimeout(t *testing.T) {
 
 // Each progress of a write restarts write-timeout.
 func TestFastPathWriteTimeoutAnew(t *testing.T) {
-	testenv.NeedRealTime(t)
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.WriteTimeout = time.Hour

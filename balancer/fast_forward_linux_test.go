@@ -179,12 +179,11 @@ func TestFastPathHangingDial(t *testing.T) {
 
 // On a connection that has served before, too, an answer has limits.upstream-timeout.
 func TestFastPathWaitsForAnswers(t *testing.T) {
-	testenv.NeedRealTime(t)
+	t.Parallel()
 	needsFastPath(t)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
 	cfg := quickConfig()
-	cfg.Limits.UpstreamTimeout = 50 * time.Millisecond
 	cfg.Comets = []string{newScriptedComet(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
 		p, _ := br.Peek(length)
 		silent := strings.Contains(string(p), "silent")
@@ -198,6 +197,7 @@ func TestFastPathWaitsForAnswers(t *testing.T) {
 	})}
 	b := runBalancer(t, cfg, nil)
 	b.post(publishBody("1", "x"))
+	b.setLimits(func(l *Limits) { l.UpstreamTimeout = 50 * time.Millisecond })
 	if got := b.post(publishBody("silent", "x")); got.one(t).Error != "502::comet_lost" {
 		t.Errorf("answered %d %q", got.status, got.body)
 	}

@@ -55,7 +55,6 @@ func TestFastPathParses(t *testing.T) {
 
 // Idle comet connections are closed when the comet closes them or goes down, or when they time out.
 func TestFastPathIdleCometConnections(t *testing.T) {
-	testenv.NeedRealTime(t)
 	t.Parallel()
 	needsFastPath(t)
 	for _, c := range []struct {
@@ -119,7 +118,7 @@ func TestFastPathBelievesClose(t *testing.T) {
 
 // Once an answer has begun, the rest must come within upstream-timeout, even for a poll. The request is not resent.
 func TestFastPathAnswerStops(t *testing.T) {
-	testenv.NeedRealTime(t)
+	t.Parallel()
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", nil)
@@ -277,7 +276,7 @@ func TestFastPathInterruptsOnlyPolls(t *testing.T) {
 // A new connection has read-timeout for its first request, and each request for its
 // rest, whatever idle-timeout is.
 func TestFastPathReadTimeout(t *testing.T) {
-	testenv.NeedRealTime(t)
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, time.Hour

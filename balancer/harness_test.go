@@ -299,6 +299,9 @@ func (r *testBalancer) get(path string, headers ...string) *httpResult {
 // one is the only reply of a Bayeux answer with status 200.
 func (a *httpResult) one(t *testing.T) parsedReply {
 	t.Helper()
+	if a == nil {
+		t.Fatal("got no answer, want one reply")
+	}
 	if a.status != http.StatusOK || len(a.replies) != 1 {
 		t.Fatalf("status %d, body %q: not one reply", a.status, a.body)
 	}
