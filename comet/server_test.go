@@ -3,6 +3,7 @@ package comet
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -12,7 +13,7 @@ func TestRunsOnce(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, nil)
-		f.request("POST", "/cometd", "[]")
+		synctest.Wait() // Serve calls Run in another goroutine.
 		if err := f.Run(testenv.Context(t)); !errors.Is(err, errRanBefore) {
 			t.Errorf("Run after Serve: %v", err)
 		}
