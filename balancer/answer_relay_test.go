@@ -303,7 +303,6 @@ func TestDuplexIsCutShort(t *testing.T) {
 
 // In a full-duplex request, traffic in one direction keeps the silent direction from timing out.
 func TestListenersMayBeSilentForLong(t *testing.T) {
-	t.Parallel()
 	limits := DefaultConfig().Limits
 	seconds := int64(3 * max(limits.ReadTimeout, limits.UpstreamTimeout, limits.ConnectTimeout) / time.Second)
 	tick := func(each func() error) error {

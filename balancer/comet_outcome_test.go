@@ -23,7 +23,6 @@ func newSiteWith(t *testing.T, handler http.HandlerFunc) *site {
 }
 
 func TestWhichResponsesShowThatAnApplicationWorks(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		paths []string
 		works bool

@@ -15,7 +15,6 @@ import (
 )
 
 func TestWrongSettingsNameThemselves(t *testing.T) {
-	t.Parallel()
 	get := func(path, header string) string {
 		return "GET " + path + " HTTP/1.1\r\nHost: h\r\n" + header + "\r\n\r\n"
 	}

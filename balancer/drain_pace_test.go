@@ -145,7 +145,6 @@ func oneAtATime(each time.Duration) func(http.ResponseWriter) bool {
 }
 
 func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		move         func(*plannedMove) time.Duration
 		each, within time.Duration
@@ -171,7 +170,6 @@ func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
 
 // Denials slow a drain, but only as far as its time allows.
 func TestDrainReportsDenials(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		users int
 		deny  func(http.ResponseWriter)

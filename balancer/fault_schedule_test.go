@@ -46,7 +46,6 @@ type schedule struct {
 // Two or three faults are in force at once. No session is ended on a server that works, unless it has a failing health page of its
 // own. A dead server is left in bounded time, and new users get in, as long as any server works.
 func TestSeededSchedulesOfSimultaneousFaults(t *testing.T) {
-	t.Parallel()
 	for _, size := range []int{1, 2, 3, 10} {
 		for _, faults := range []int{2, 3} {
 			for seed := range *scheduleSeeds {

@@ -41,7 +41,6 @@ func (r *testBalancer) avoid(sick, well *fakeComet) {
 }
 
 func TestHandshakeResultsOverHTTP(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		server http.HandlerFunc
 		result string
@@ -113,7 +112,6 @@ func TestSuspectServerKeepsClientsWithoutCookies(t *testing.T) {
 }
 
 func TestHandshakeGetsAReplyInTimeWhenAllServersAreGone(t *testing.T) {
-	t.Parallel()
 	for _, servers := range []int{1, 2, 5} {
 		for _, frozen := range []bool{true, false} {
 			t.Run(fmt.Sprint(servers, frozen), func(t *testing.T) {

@@ -111,7 +111,6 @@ func TestServerThatStopsListeningFinishesItsRequests(t *testing.T) {
 }
 
 func TestPauseLogsNobodyOut(t *testing.T) {
-	t.Parallel()
 	for name, pause := range map[string]func(*memnet.Host){"frozen": (*memnet.Host).Freeze, "dials hang": (*memnet.Host).Swallow} {
 		t.Run(name, func(t *testing.T) {
 			testenv.NeedVirtualTime(t)
@@ -192,7 +191,6 @@ func TestApplicationIsGivenUpWithoutAWitness(t *testing.T) {
 
 // Only the server's health page hangs.
 func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
-	t.Parallel()
 	cfg := DefaultConfig()
 	cfg.Check, cfg.CheckPath = CheckHTTP, "/health"
 	for head, headers := range map[string]string{"200 OK\r\n": "", "101 OK\r\n" + upgradeHeaders: upgradeHeaders} {
@@ -240,7 +238,6 @@ func TestWaitingRequestMovesWhenItsServerRefuses(t *testing.T) {
 }
 
 func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
-	t.Parallel()
 	for download, want := range map[string]time.Duration{"/report?20s": 20 * time.Second, "/stream?100s": time.Minute} {
 		t.Run(download, func(t *testing.T) {
 			testenv.NeedVirtualTime(t)

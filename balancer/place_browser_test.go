@@ -14,7 +14,6 @@ import (
 
 // Requests other than a GET of a top-level page may never get the pin, so they must stay at the server of their address.
 func TestOnlyTopLevelPagesOfALargeOfficeSpread(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		method, headers string
 		servers         int
@@ -48,7 +47,6 @@ func TestOnlyTopLevelPagesOfALargeOfficeSpread(t *testing.T) {
 
 // A request with a login but without the pin is routed by its address, so the login has to be there.
 func TestNoOverflowWhileALoginReachesFurtherThanThePin(t *testing.T) {
-	t.Parallel()
 	for attributes, widenPin := range map[string]func(*Config){
 		"Domain=example.com":                              func(c *Config) { c.Cookie.Domain = "example.com" },
 		"Max-Age=7200; HttpOnly":                          func(c *Config) { c.Cookie.MaxAge = 7200 },

@@ -51,8 +51,12 @@ func TestWebSocketOutlivesItsComet(t *testing.T) {
 	if r := readReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
 		t.Errorf("the connect was answered with %+v", r)
 	}
-	for i := range 100 { // as many as may have been on their way
-		if r := askSocket(t, conn, fmt.Sprint("m", i), "/chat", session); r.ID != fmt.Sprint("m", i) || r.Error != "402::session_unknown" {
+	const onTheirWay = 100
+	for i := range onTheirWay {
+		writeSocket(t, conn, fmt.Sprint("m", i), "/chat", session)
+	}
+	for i := range onTheirWay {
+		if r := readReply(t, conn); r.ID != fmt.Sprint("m", i) || r.Error != "402::session_unknown" {
 			t.Fatalf("a message to the lost session was answered with %+v", r)
 		}
 	}

@@ -39,14 +39,6 @@ func SideBySide() {
 	}
 }
 
-// Heavy stands in place of t.Parallel in a test that moves megabytes, or runs a crowd at a real pace. Under the
-// race detector such a test computes for seconds, and those beside it would miss their deadlines: there it is serial.
-func Heavy(t *testing.T) {
-	if !Race {
-		t.Parallel()
-	}
-}
-
 // lingering are goroutines of fasthttp. The first two last as long as the process; the others notice that
 // their server or client has stopped only when their sleep ends.
 var lingering = []goleak.Option{

@@ -40,14 +40,13 @@ func AllowSockets() { socketsAllowed = true }
 var virtualOnly sync.Map
 
 // NeedVirtualTime exempts a test from [AllowSockets], because it waits for long, asserts exact times or uses [Network].
-// Call it in place of t.Parallel, in the test or subtest that calls [Run]. A run on real sockets skips such a test,
-// except under the race detector.
+// Call it in the test or subtest that calls [Run]. A run on real sockets skips such a test, except under the race detector.
+// The test should not be parallel: it computes without a pause, and would starve the tests of the event loops beside it.
 func NeedVirtualTime(t *testing.T) {
 	t.Helper()
 	if onSockets() && !Race {
 		t.Skipf("skipped: runs only in virtual time, without %s", ThoroughVar)
 	}
-	Heavy(t)
 	virtualOnly.Store(t, true)
 	t.Cleanup(func() { virtualOnly.Delete(t) })
 }
