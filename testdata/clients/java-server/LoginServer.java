@@ -27,9 +27,10 @@ public final class LoginServer {
      */
     private static final class Burst implements ServerSession.Extension {
         private static final int LAST = 5;
-        private volatile int next = LAST + 1;
+        // Guarded by this. A publish and a connect are handled at once, and must queue the numbers in order.
+        private int next = LAST + 1;
 
-        private void start(ServerSession session) {
+        private synchronized void start(ServerSession session) {
             next = 1;
             deliverNext(session);
         }
@@ -42,7 +43,7 @@ public final class LoginServer {
             return true;
         }
 
-        private void deliverNext(ServerSession session) {
+        private synchronized void deliverNext(ServerSession session) {
             if (next <= LAST) {
                 session.deliver(null, "/burst", next++, Promise.noop());
             }
