@@ -137,12 +137,16 @@ func startBalancer(t *testing.T, b *Balancer) *testBalancer {
 // startAt starts a balancer with one listener.
 func startAt(t *testing.T, b *Balancer, secure bool) *testBalancer {
 	t.Helper()
-	ln := testenv.Listen(t)
+	return startOn(t, b, Listener{Listener: testenv.Listen(t), TLS: secure})
+}
+
+func startOn(t *testing.T, b *Balancer, ln Listener) *testBalancer {
+	t.Helper()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(testenv.Context(t)))
 	var wg sync.WaitGroup
 	applyFastPathSetting(b)
 	wg.Go(func() { b.Run(ctx) })
-	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: secure}) })
+	wg.Go(func() { b.ServeListeners(ctx, nil, ln) })
 	addr := ln.Addr().String()
 	r := &testBalancer{Balancer: b, t: t, addr: addr, url: "http://" + addr, client: newTestClient(t), cancel: cancel}
 	r.stop = func() { cancel(nil); wg.Wait() }

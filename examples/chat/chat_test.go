@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -173,6 +174,10 @@ func TestChat(t *testing.T) {
 				ann.hears(`/members/demo ["ann","zoe"]`)
 				zoe.leave()
 				ann.hears(`/members/demo ["ann"]`)
+
+				ann.leave() // The room is empty now, and begins anew.
+				synctest.Wait()
+				arrive(t, address, transport, "zoe").hears(`/members/demo ["zoe"]`)
 			})
 		})
 	}

@@ -476,3 +476,13 @@ func BenchmarkRequests(b *testing.B) {
 		}
 	})
 }
+
+// A connection may be closed for being idle just as its next request arrives.
+func TestConnectionThatIsNoLongerIdleDoesNotBecomeBusy(t *testing.T) {
+	t.Parallel()
+	var p Pool
+	c := new(Conn)
+	if _, ok := p.setBusy(c, time.Now()); ok || c.list != nil {
+		t.Errorf("got %v and the list %p, want false and no list", ok, c.list)
+	}
+}

@@ -3,6 +3,7 @@ package tlsfiles
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/internal/files/pemfile"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -148,4 +150,15 @@ func TestExpiryIsLoggedOnceAndNoRenewalBringsItAbout(t *testing.T) {
 			t.Errorf("logged %v", lines)
 		}
 	})
+}
+
+func TestCertificateThatIsNotValidYetIsWarnedAbout(t *testing.T) {
+	t.Parallel()
+	begins := time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
+	cert := &x509.Certificate{NotBefore: begins, NotAfter: begins.Add(time.Hour)}
+	c := chain{bundle: &bundle{certs: []*x509.Certificate{cert}, blocks: make([]pemfile.Block, 1)}}
+	const want = "is not valid before 2030-01-01T00:00:00Z"
+	if got := c.warnings(begins.Add(-time.Second)); len(got) != 1 || !strings.Contains(got[0].Error(), want) {
+		t.Errorf("got the warnings %v, want one that says %q", got, want)
+	}
 }
