@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/shortage"
-	"github.com/halleycomet/halley/internal/web/tarpit"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/halleycomet/halley/balancer/internal/shortage"
+	"github.com/halleycomet/halley/internal/net/openfiles"
+	"github.com/halleycomet/halley/internal/web/tarpit"
 )
 
 // Reasons for closing a client connection, the label of halley_balancer_connections_shut_total.
@@ -53,7 +55,7 @@ const spareFiles = 200
 // defaultMaxConns returns how many client connections the limit on open files allows if each may need
 // a connection to a comet, or 0 if there is no such limit.
 func defaultMaxConns() int {
-	files := openFilesLimit()
+	files := openfiles.Limit()
 	if files <= 0 {
 		return 0
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/halleycomet/halley/internal/net/openfiles"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -189,7 +190,7 @@ func TestStalledHandshakeMakesRoom(t *testing.T) {
 }
 
 func TestDefaultMaxConns(t *testing.T) {
-	if files, n := openFilesLimit(), defaultMaxConns(); files > 0 && (n <= 0 || 2*n > files) {
+	if files, n := openfiles.Limit(), defaultMaxConns(); files > 0 && (n <= 0 || 2*n > files) {
 		t.Errorf("%d of %d files", n, files)
 	}
 }

@@ -105,17 +105,17 @@ type Config struct {
 	// WebSocket, the limit is this value or 16 MiB, whichever is larger. Default 64 KiB.
 	MaxMessageSize int
 
-	// MaxQueue [max-queue] and MaxQueueBytes [max-queue-bytes] limit the queue of a session, in
-	// messages and in bytes. Messages that were sent but not acknowledged count. Default 5000 and 4
-	// MiB. Bytes are those of the JSON; the WebSocket frames made from it, which all subscribers share, come
-	// on top. (CometD has no limit unless a listener enforces one.)
+	// MaxQueueBytes [max-queue-bytes] limits the queue of a session, in bytes of JSON, and MaxQueue [max-queue] in
+	// messages. Messages that were sent but not acknowledged count. With a MaxQueue of 0, a remote client's messages
+	// are not counted, and a local session may have 5000. Default 0 and 4 MiB. (CometD has no limit unless a
+	// listener enforces one.)
 	MaxQueue      int
 	MaxQueueBytes int
 
-	// MaxTotalQueueBytes [max-total-queue-bytes] limits the total memory for all sessions' queues and for large answers
-	// that clients are slow to read. The first 4 KiB of each queue do not count. An answer that would take the total
-	// over the limit is not sent, and its connection is closed. A message queued for several sessions counts for each,
-	// although it is stored once. Default 1 GiB.
+	// MaxTotalQueueBytes [max-total-queue-bytes] limits the memory for the queues of all remote clients, for answers that
+	// they are slow to read, and for messages that wait for the store. A message counts once, however many queues hold it,
+	// with twice its size and about 200 bytes. Queues of less than 4 KiB do not count. When the total is reached,
+	// the largest queues are emptied as FullQueue says. Keep it at half of the memory limit or less. Default 1 GiB.
 	MaxTotalQueueBytes int
 
 	// FullQueue [full-queue] is what to do with a message that does not fit into a queue. "cut"
@@ -125,11 +125,12 @@ type Config struct {
 	FullQueue FullQueue
 
 	// PeerQueueFactor [peer-queue-factor] multiplies the queue limits for the sessions of other
-	// comets, which carry the traffic of many clients. Default 16.
+	// comets, which carry the traffic of many clients. A MaxQueue of 0 counts as 5000 here. Default 16.
 	PeerQueueFactor int
 
 	// MaxSessions [max-sessions] is the maximum number of client sessions. Further handshakes are refused, with the
-	// advice to handshake again after 5 s. Default 0: no limit.
+	// advice to handshake again after 5 s. So are those that come while the process is near its limit on open files.
+	// Default 0: no other limit.
 	MaxSessions int
 
 	// MaxSubscriptions [max-subscriptions] is how many channels and patterns a session may
@@ -239,7 +240,7 @@ type Config struct {
 	MaxSessionCalls int
 	MaxCalls        int
 
-	// Log receives what an operator should know. Default: nothing is logged.
+	// Log receives what an operator should know. Requests wait for it, so its output must not block. Default: nothing is logged.
 	Log *zap.Logger
 }
 
@@ -273,7 +274,6 @@ func DefaultConfig() Config {
 		HalleyMaxInterval:                    45 * time.Second,
 		SweepPeriod:                          997 * time.Millisecond,
 		MaxMessageSize:                       64 << 10,
-		MaxQueue:                             5000,
 		MaxQueueBytes:                        4 << 20,
 		PeerQueueFactor:                      16,
 		Cookie:                               bayeux.DefaultCookie(),

@@ -52,7 +52,7 @@ func (c *Config) Validate() error {
 		setting    string
 		value, min int
 	}{
-		{"max-message-size", c.MaxMessageSize, 512}, {"max-queue", c.MaxQueue, 1},
+		{"max-message-size", c.MaxMessageSize, 512}, {"max-queue", c.MaxQueue, 0},
 		{"max-queue-bytes", c.MaxQueueBytes, c.MaxMessageSize}, {"peer-queue-factor", c.PeerQueueFactor, 1},
 		{"max-total-queue-bytes", c.MaxTotalQueueBytes, c.MaxQueueBytes}, {"max-sessions", c.MaxSessions, 0},
 		{"max-subscriptions", c.MaxSubscriptions, 0}, {"max-channels", c.MaxChannels, 0},

@@ -38,13 +38,14 @@ func (s *Server) consistencyCheck() error {
 	}
 
 	s.channels.checkLocked(&f)
-	steps, held := 0, make(map[browser]int)
+	held := make(map[browser]int)
+	var queues queueCensus
 	for one := range sessions {
 		mine := faults{of: "session " + shortID(one.id)}
 		s.channels.checkSessionLocked(&mine, one)
 		one.checkLocked(&mine)
 		f.found = append(f.found, mine.found...)
-		steps += one.backlogSteps
+		queues.addLocked(one)
 		if one.held != nil && one.held.sock == nil {
 			held[one.held.browser]++
 		}
@@ -52,8 +53,8 @@ func (s *Server) consistencyCheck() error {
 	for k := range sockets {
 		k.check(&f, sessions)
 	}
-	if all := s.backlog.bytes.Load(); all < int64(steps)*backlogStep {
-		f.add("the backlog is %d bytes, and that of the sessions %d", all, steps*backlogStep)
+	if all := s.backlog.queues.Load(); all < queues.reported {
+		f.add("the backlog is %d bytes, and that of the sessions %d", all, queues.reported)
 	}
 	s.browsers.check(&f, held)
 	s.registered.check(&f)
@@ -67,17 +68,17 @@ func (s *Server) leftoverCheck() error {
 	if len(sockets) > 0 {
 		f.add("%d sockets are left", len(sockets))
 	}
-	steps := 0
+	var queues queueCensus
 	for one := range sessions {
 		one.mu.Lock()
-		steps += one.backlogSteps
+		queues.addLocked(one)
 		if one.held != nil {
 			f.add("a connect of session %s is held", shortID(one.id))
 		}
 		one.mu.Unlock()
 	}
-	if all := s.backlog.bytes.Load(); all != int64(steps)*backlogStep {
-		f.add("the backlog is %d bytes, and that of the sessions %d", all, steps*backlogStep)
+	if all := s.backlog.total(); all != queues.reported {
+		f.add("the backlog is %d bytes, and that of the sessions %d", all, queues.reported)
 	}
 	s.channels.mu.RLock()
 	for name, ch := range s.channels.byName {
@@ -94,6 +95,29 @@ func (s *Server) leftoverCheck() error {
 		f.add("connects of %d browsers count as held", n)
 	}
 	return errors.Join(f.found...)
+}
+
+// queueCensus adds up what sessions should have reported to the backlog.
+type queueCensus struct {
+	seen     map[*outgoing]bool
+	reported int64
+}
+
+func (c *queueCensus) addLocked(s *session) {
+	c.reported -= int64(s.mailbox.Unreported())
+	if !s.mailbox.Metered() {
+		return
+	}
+	if c.seen == nil {
+		c.seen = make(map[*outgoing]bool)
+	}
+	for _, o := range s.mailbox.All() {
+		c.reported += slotSize
+		if !c.seen[o] {
+			c.seen[o] = true
+			c.reported += int64(o.memory())
+		}
+	}
 }
 
 // faults collects what a check has found.
@@ -192,11 +216,11 @@ func (s *session) checkLocked(f *faults) {
 	if s.usesAcksLocked() && !s.connectOnly {
 		f.add("it has the ack extension, and messages leave without a connect")
 	}
-	switch {
-	case !s.state.isLive() && s.backlogSteps != 0:
-		f.add("it has ended, and counts for %d steps of the backlog", s.backlogSteps)
-	case s.state.isLive() && s.backlogSteps != toBacklogSteps(s.mailbox.Bytes()):
-		f.add("%d bytes wait for it, and it counts for %d steps of the backlog", s.mailbox.Bytes(), s.backlogSteps)
+	switch b := &s.mailbox; {
+	case !s.state.isLive() && (b.Metered() || b.Unreported() != 0):
+		f.add("it has ended, and counts towards the backlog")
+	case s.state.isLive() && s.isRemoteClient() && s.queueMemoryLocked() >= meteredFrom && !b.Metered():
+		f.add("%d bytes wait for it, and it does not count towards the backlog", b.Bytes())
 	}
 	if w := s.follower; w != nil && !w.catchingUp && s.needsCatchUpLocked() {
 		f.add("a cursor is behind, and nobody brings its page")

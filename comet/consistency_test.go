@@ -49,13 +49,14 @@ func TestConsistencyCheck(t *testing.T) {
 			holding.mailbox.Put(&outgoing{}, 7, true)
 			return func() { holding.mailbox = before }
 		}},
-		{"it counts for 1 steps of the backlog", func(_ *Server, holding, _ *session) func() {
-			holding.backlogSteps = 1
-			return func() { holding.backlogSteps = 0 }
+		{"it does not count towards the backlog", func(_ *Server, holding, _ *session) func() {
+			before := holding.mailbox
+			holding.mailbox.Put(&outgoing{json: make([]byte, meteredFrom)}, meteredFrom, true)
+			return func() { holding.mailbox = before }
 		}},
 		{"the backlog is -4096 bytes", func(s *Server, _, _ *session) func() {
-			s.backlog.bytes.Add(-backlogStep)
-			return func() { s.backlog.bytes.Add(backlogStep) }
+			s.backlog.queues.Add(-4096)
+			return func() { s.backlog.queues.Add(4096) }
 		}},
 		{"its connect is held and expires", func(_ *Server, holding, _ *session) func() {
 			holding.deadline = time.Now()
@@ -132,7 +133,7 @@ func TestConsistencyCheck(t *testing.T) {
 
 // Messages that a connection has not written stay counted, and are not left without a sender.
 func TestConsistencyOfWhatComesBack(t *testing.T) {
-	large := bayeux.Reply{Channel: bayeux.MetaConnect, Ext: bayeux.RawJSON(`{"a":"` + strings.Repeat("x", backlogStep) + `"}`)}
+	large := bayeux.Reply{Channel: bayeux.MetaConnect, Ext: bayeux.RawJSON(`{"a":"` + strings.Repeat("x", meteredFrom) + `"}`)}
 	for name, step := range map[string]func(s *session, k *socket){
 		"lazy messages that a socket did not send": func(s *session, k *socket) {
 			s.bindSocket(k)
@@ -159,12 +160,15 @@ func TestConsistencyOfWhatComesBack(t *testing.T) {
 		},
 		"a link that has no room": func(s *session, k *socket) {
 			s.peer = true
-			defer func() { s.peer = false }()
+			defer func() {
+				s.peer = false
+				s.end(eventEnd, true, nil)
+			}()
 			s.enableReceipts()
-			s.enqueue(&outgoing{json: make([]byte, backlogStep)})
+			s.enqueue(&outgoing{json: make([]byte, meteredFrom)})
 			s.takeFinalMessages()
-			s.enqueue(&outgoing{json: make([]byte, s.srv.cfg.MaxQueueBytes*s.srv.cfg.PeerQueueFactor-backlogStep)})
-			if why, ok := s.enqueue(&outgoing{json: make([]byte, 2*backlogStep)}); ok || why != DropQueueBytes {
+			s.enqueue(&outgoing{json: make([]byte, s.srv.cfg.MaxQueueBytes*s.srv.cfg.PeerQueueFactor-meteredFrom)})
+			if why, ok := s.enqueue(&outgoing{json: make([]byte, 2*meteredFrom)}); ok || why != DropQueueBytes {
 				t.Errorf("one more: %s, %v", why, ok)
 			}
 			if n := s.keptLocked(); n != 1 {

@@ -271,7 +271,7 @@ func (s *session) flushAndCloseSocket(k *socket) bool {
 	s.deadline = time.Time{} // until the socket has closed
 	if s.connectOnly {
 		s.mailbox.SetRule(mailbox.AtOnce) // no acknowledgement will come, and nothing will be sent again
-		s.releaseMessagesLocked(nil)
+		s.releaseMessagesLocked(nil, anySize)
 		s.mailboxChangedLocked()
 	}
 	s.flushLazyLocked()

@@ -23,7 +23,7 @@ func (s *session) durableWindowLocked() int {
 	if s.pushesOverSocketLocked() && !s.isCountingClientLocked() {
 		window = pushWindow
 	}
-	return max(1, min(window, s.srv.cfg.MaxQueue/2))
+	return max(1, min(window, s.srv.cfg.queueLength()/2))
 }
 
 // answerBytes limits the messages of cursors in one answer. CometD's Java client refuses more than 1 MiB by default, and

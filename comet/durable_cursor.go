@@ -65,7 +65,7 @@ func (s *session) offerEntry(e *journal.Entry) bool {
 	matched := f.cursors.Offer(e, func(c *journal.Cursor) bool {
 		// Extensions run without locks, so a session that has one gets its entries in pages.
 		// So does a publisher that does not want its own message.
-		put := !f.paused && !f.stale && !s.hasOutgoingExtension() && !s.isOwnRecord(&e.Record) && s.enqueueDurableLocked(s.sharedEncoding(e, c), s.srv.cfg.MaxQueue/2)
+		put := !f.paused && !f.stale && !s.hasOutgoingExtension() && !s.isOwnRecord(&e.Record) && s.enqueueDurableLocked(s.sharedEncoding(e, c), s.srv.cfg.queueLength()/2)
 		queued = queued || put
 		return put
 	})

@@ -163,13 +163,13 @@ type appendQueue struct {
 var errTooManyAppends = errors.New("too many messages wait for the store")
 
 // enqueueAppend appends a after the session's earlier messages. It does not wait. The session's queue limits apply,
-// and half of the backlog is left to the other channels.
+// and the appends' share of the backlog.
 func (s *Server) enqueueAppend(session *session, a *pendingAppend) {
 	q, size := &session.ensureExtras().appends, a.size()
 	q.mu.Lock()
-	ok := q.count < s.cfg.MaxQueue && q.bytes < s.cfg.MaxQueueBytes && !s.backlog.halfFull() && s.backlog.reserve(size)
+	ok := q.count < s.cfg.queueLength() && q.bytes < s.cfg.MaxQueueBytes && s.backlog.appends.reserve(size)
 	if ok && len(q.pending) == 0 && !s.callbacks.Go(func() { s.runAppendQueue(q) }) {
-		s.backlog.release(size)
+		s.backlog.appends.release(size)
 		ok = false
 	}
 	if ok {
@@ -197,7 +197,7 @@ func (s *Server) runAppendQueue(q *appendQueue) {
 			size += a.size()
 		}
 		// A publisher may answer each reply with a new message, so the room is made first.
-		s.backlog.release(size)
+		s.backlog.appends.release(size)
 		q.mu.Lock()
 		q.count, q.bytes = q.count-len(results), q.bytes-size
 		q.mu.Unlock()

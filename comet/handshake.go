@@ -44,7 +44,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	if peer && x.caller == callerBrowser {
 		return s.denyHandshake(reply, RefusedPeerPlain, s.refusedPeerAdvice("", ""))
 	}
-	if limit := s.cfg.MaxSessions; limit > 0 && !peer && x.local == nil && s.sessions.numClients() >= limit {
+	if isRemoteClient := !peer && x.local == nil; isRemoteClient && !x.findRoomForSession() {
 		advice := s.handshakeAdvice()
 		advice.Interval = fullInterval
 		return s.denyHandshake(reply, RefusedFull, advice)
@@ -124,6 +124,21 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 		reply.XMessages = len(x.withHandshake)
 	}
 	return reply
+}
+
+// findRoomForSession reports whether the comet can take one more client.
+func (x *exchange) findRoomForSession() bool {
+	s := x.srv
+	if limit := s.cfg.MaxSessions; limit > 0 && s.sessions.numClients() >= limit {
+		return false
+	}
+	if s.findFileForSession() {
+		return true
+	}
+	if x.sock != nil && x.sock.currentSession() == nil {
+		x.afterReply = append(x.afterReply, x.sock.closeForLackOfFiles) // the client would keep the file while it waits
+	}
+	return false
 }
 
 // activateSession makes a session usable. A socket is unbound from its previous session now, but bound to the

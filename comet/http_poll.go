@@ -122,7 +122,7 @@ func (s *Server) sendAnswer(ctx *fasthttp.RequestCtx, session *session, a *answe
 	}
 	size := a.size()
 	large := size > writeChunk
-	if large && !s.backlog.reserve(size) {
+	if large && !s.backlog.answers.reserve(size) {
 		s.reportDroppedAnswer(session, len(a.messages))
 		ctx.Response.ResetBody()
 		ctx.SetConnectionClose()
@@ -269,7 +269,7 @@ type largeBody struct {
 
 // Close is called by fasthttp, whatever became of the answer.
 func (b *largeBody) Close() error {
-	b.srv.backlog.release(b.reserved)
+	b.srv.backlog.answers.release(b.reserved)
 	b.reserved = 0
 	return nil
 }

@@ -215,7 +215,7 @@ func (p *heldPoll) buildResponse(s *scratch) []byte {
 
 // writeRest writes the rest of an answer in the background, if the backlog has room for it.
 func (p *heldPoll) writeRest(rest []byte) {
-	if srv := p.session.srv; !srv.backlog.reserve(len(rest)) {
+	if srv := p.session.srv; !srv.backlog.answers.reserve(len(rest)) {
 		srv.reportDroppedAnswer(p.session, p.carried)
 		p.conn.Answered(true)
 		return
@@ -226,7 +226,7 @@ func (p *heldPoll) writeRest(rest []byte) {
 // finishWrite writes the rest of an answer, with a timeout per chunk like largeBody.
 func (p *heldPoll) finishWrite(rest []byte) {
 	err := p.conn.Finish(rest, p.session.srv.cfg.WriteTimeout)
-	p.session.srv.backlog.release(len(rest))
+	p.session.srv.backlog.answers.release(len(rest))
 	p.conn.Answered(p.closeAfter || err != nil) // last: Run waits for this
 }
 

@@ -255,7 +255,7 @@ func TestValidateReportsEveryMistake(t *testing.T) {
 	cfg := Config{
 		Path: "cometd/", Tag: "short", Interval: -1, Origins: []string{"x"}, CORSHeaders: []string{"a b"},
 		WebSocketProtocol: "a b", MaxProcessing: 1, Timeout: 1, LazyChannels: []string{"x"}, FullQueue: "burn",
-		MaxSessions: -1, MaxSubscriptions: -1, MaxChannels: -1,
+		MaxQueue: -1, MaxSessions: -1, MaxSubscriptions: -1, MaxChannels: -1,
 		Cookie: bayeux.Cookie{Name: "a b", Domain: "x;y", SameSite: "Maybe", Partitioned: true},
 	}
 	err := cfg.Validate()

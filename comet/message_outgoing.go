@@ -2,6 +2,7 @@ package comet
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -26,6 +27,8 @@ type outgoing struct {
 	// Libraries that cannot take its channel; see message_unreadable.go.
 	badNameForFaye, badNameForCometD bool
 
+	refs atomic.Int32 // how often metered mailboxes hold it
+
 	uncompressed encoding
 	deflated     encoding
 }
@@ -46,6 +49,42 @@ func (l outgoingList) Bytes() (n int) {
 	}
 	return n
 }
+
+// What a queued message takes in memory. It is counted with a WebSocket frame, which most messages get sooner or later.
+const (
+	copiesOfJSON    = 2
+	messageOverhead = 176 // the outgoing, and what the allocator rounds up
+	slotSize        = 16  // for each mailbox: a pointer, and as much for the slice to grow
+)
+
+// memory returns what the message takes, however many mailboxes hold it.
+func (o *outgoing) memory() int { return copiesOfJSON*len(o.json) + messageOverhead }
+
+// Ref notes that one more metered mailbox holds the messages, and returns the memory that this takes.
+func (l outgoingList) Ref() int {
+	taken := slotSize * len(l)
+	for _, o := range l {
+		if o.refs.Add(1) == 1 {
+			taken += o.memory()
+		}
+	}
+	return taken
+}
+
+// Unref reverses Ref, and returns the memory that this frees.
+func (l outgoingList) Unref() int {
+	freed := slotSize * len(l)
+	for _, o := range l {
+		if o.refs.Add(-1) == 0 {
+			freed += o.memory()
+		}
+	}
+	return freed
+}
+
+// isPlain reports whether a client can go on without the message. It cannot if it waits for a result or needs a notice,
+// or if its position would move past the message.
+func (o *outgoing) isPlain() bool { return !o.marked && !o.replay && !o.likeReply }
 
 // asOutgoing wraps a reply so that it can be written in order with messages.
 func asOutgoing(reply *bayeux.Reply) *outgoing {

@@ -146,16 +146,20 @@ func (m *messageLimit) fitBeforeAck(waiting []*outgoing) int {
 	return len(waiting)
 }
 
-// fitInAnswer returns how many messages fit in one HTTP answer. A client that declared a limit applies
-// it to the whole answer.
-func (m *messageLimit) fitInAnswer(waiting []*outgoing) int {
+// maxAnswer returns the limit on an HTTP answer. A client that declared a limit applies it to the whole answer.
+func (m *messageLimit) maxAnswer() int {
 	if m == nil || !m.declared {
-		return len(waiting)
+		return anySize
 	}
+	return m.max
+}
+
+// fitInAnswer returns how many messages fit in an HTTP answer of at most limit bytes. The first always does.
+func fitInAnswer(waiting []*outgoing, limit int) int {
 	sum := 2
 	for i, o := range waiting {
 		sum += o.size()
-		if sum > m.max-answerRoom {
+		if sum > limit-answerRoom {
 			return max(i, 1)
 		}
 	}

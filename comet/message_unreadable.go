@@ -82,7 +82,7 @@ const maxMisses = 2
 func (s *session) fitForJettyLocked(n int, resent bool) int {
 	b, streaming := &s.mailbox, s.via != webSocket
 	if streaming {
-		n = (&messageLimit{max: answerBytes, declared: true}).fitInAnswer(b.Waiting()[:n])
+		n = fitInAnswer(b.Waiting()[:n], answerBytes)
 	}
 	for i, flaw := range jettyFlaws {
 		misses := s.jettyMisses >> (2 * i) & 3

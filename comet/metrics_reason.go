@@ -25,7 +25,7 @@ const (
 	RefusedPolicy    Refusal = "policy"              // a handshake that the security policy denied
 	RefusedLeaving   Refusal = "leaving"             // the comet is going away
 	RefusedCutOff    Refusal = "cut_off"             // a handshake, or [503] a health check, while the comet has stepped back
-	RefusedFull      Refusal = "sessions"            // a handshake over MaxSessions
+	RefusedFull      Refusal = "sessions"            // a handshake over MaxSessions, or near the limit on open files
 	RefusedDepth     Refusal = "depth"               // [400, 1007] JSON nested too deeply
 	RefusedPanic     Refusal = "panic"               // [500, 1011] an internal error
 )
@@ -43,7 +43,7 @@ const (
 	// not acknowledged.
 	DropUnackedMessages Drop = "unacked_messages"
 	DropUnackedBytes    Drop = "unacked_bytes"
-	// DropTotalBytes: the queues of all sessions together were full.
+	// DropTotalBytes: the queues of all sessions together were full, and this one was the largest.
 	DropTotalBytes Drop = "total_bytes"
 	// DropTooLarge: the message was larger than its receiver accepts. Another comet announces its limit in its
 	// handshake. A client reveals it by closing its WebSocket with 1009. The session continues.

@@ -146,11 +146,13 @@ func (s *Server) broadcast(name string, m *bayeux.Message, f channelFlags, to au
 			continue
 		}
 		copies++
+		s.shedLargestQueues() // these copies are not shared
 	}
 	s.stats.deliveries.Add(float64(copies))
 	for _, o := range full {
 		s.handleOverflow(o.session, o.why, o.message)
 	}
+	s.shedLargestQueues()
 }
 
 // audience says which subscribers a message goes to.

@@ -69,6 +69,7 @@ type Server struct {
 	watchWarnings      loglimit.Limiter
 	originWarnings     loglimit.Limiter // about refused origins
 	acceptWarnings     loglimit.Limiter // that there is no room for connections
+	fileWarnings       loglimit.Limiter // that sessions are refused for lack of files
 	panicWarnings      loglimit.Limiter // about panics of parsers
 
 	steppedBack atomic.Pointer[stepBackState] // set during StepBack: no new clients
@@ -114,7 +115,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.conns = park.New(s.poller)
 	s.browsers.max = cfg.MaxSessionsPerBrowser
-	s.backlog.max = int64(cfg.MaxTotalQueueBytes)
+	s.backlog.setMax(cfg.MaxTotalQueueBytes)
 	for _, text := range cfg.LazyChannels {
 		name, timeout, err := parseLazy(text)
 		if err != nil {

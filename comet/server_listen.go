@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/netpoll"
@@ -109,18 +108,6 @@ func (s *Server) Parking(server *fasthttp.Server, ln net.Listener) net.Listener 
 func TLSListener(ln net.Listener, config *tls.Config) net.Listener {
 	return netpoll.NewTLSListener(ln, config)
 }
-
-// acceptFailed is called when there is no room for another connection. It closes the connections that
-// have been idle longest: their clients have no request pending, and may never have sent one.
-func (s *Server) acceptFailed(err error) {
-	closed := s.conns.Evict(evictions)
-	if suppressed, ok := s.acceptWarnings.Allow(time.Now()); ok {
-		s.log.Warn("no room for another connection", zap.Error(err), zap.Int("resting_closed", closed), zap.Int("suppressed", suppressed))
-	}
-}
-
-// evictions is how many idle connections are closed at once.
-const evictions = 16
 
 // openConns tracks the connections that the HTTP server has accepted and is still serving. On shutdown
 // the server waits for every started request without closing its connection, so a client that stalls

@@ -55,7 +55,6 @@ type session struct {
 	cut          bool       // ended by a full queue; the client must handshake again
 	ackedInDrain bool       // a counting client has acknowledged over its present socket since its drain began
 	mailbox      mailbox.Mailbox[*outgoing, outgoingList]
-	backlogSteps int // this session's share of Server.backlog
 	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
 	// held connect is not woken for those messages.
 	batches         int
@@ -86,14 +85,16 @@ func (s *Server) newSession(id string, peer bool) *session {
 	}
 }
 
+// isRemoteClient reports whether the session belongs neither to another comet nor to the program itself.
+func (s *session) isRemoteClient() bool { return !s.peer && s.local == nil }
+
 // acceptHandshake makes the session usable.
 func (s *session) acceptHandshake(via transport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state, _ = nextState(s.state, eventAccept)
 	s.via = via
-	isRemoteClient := !s.peer && s.local == nil
-	s.connectOnly = s.usesAcksLocked() || (s.srv.cfg.MetaConnectDeliverOnly && isRemoteClient)
+	s.connectOnly = s.usesAcksLocked() || (s.srv.cfg.MetaConnectDeliverOnly && s.isRemoteClient())
 	s.deadline = time.Now().Add(s.lifetimeLocked())
 }
 
@@ -229,7 +230,7 @@ func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bo
 	if goodbye != nil {
 		s.mailbox.Put(goodbye, len(goodbye.json), true)
 		if s.connectOnly && s.sock != nil && s.held == nil {
-			s.releaseMessagesLocked(nil) // no connect reply will come to take it along
+			s.releaseMessagesLocked(nil, anySize) // no connect reply will come to take it along
 		}
 		if s.sock != nil {
 			s.sock.wakeWriter()

@@ -86,11 +86,11 @@ func (s *session) confirmBatchLocked(a ack) (again bool) {
 // releaseBatchLocked releases the unacknowledged messages and the new ones as the next batch, and
 // returns how many they are. A client that refused an oversized WebSocket message would refuse the
 // same batch again, so its batch is put together anew.
-func (s *session) releaseBatchLocked(reply *bayeux.Reply) (n int) {
+func (s *session) releaseBatchLocked(reply *bayeux.Reply, room int) (n int) {
 	b := &s.mailbox
 	resent := b.Unacknowledged()
 	b.Rewind()
-	n = b.Len()
+	n = fitInAnswer(b.Waiting(), room)
 	if s.messageLimit != nil && s.via == webSocket {
 		b.Release(0)
 		s.dropTooLargeLocked()

@@ -256,6 +256,7 @@ func (d *DirectMessage) DeliverTo(h *Session) error {
 	why, ok := s.enqueue(d.last)
 	if ok {
 		h.srv.stats.deliveries.Inc()
+		h.srv.shedLargestQueues()
 		return nil
 	}
 	cut := h.srv.handleOverflow(s, why, d.last)

@@ -16,9 +16,15 @@ import (
 // subscriptions, and notifies the listeners (if it is a client). ok is false if the session had
 // already ended. The caller must complete the held connect.
 func (s *Server) removeSession(session *session, e event, drop bool, goodbye *outgoing, why Cause) (waiting int, ok bool) {
-	if waiting, ok = session.end(e, drop, goodbye); !ok {
-		return 0, false
+	waiting, ok = session.end(e, drop, goodbye)
+	if ok {
+		s.forgetSession(session, why)
 	}
+	return waiting, ok
+}
+
+// forgetSession is the part of removeSession that follows the session's end.
+func (s *Server) forgetSession(session *session, why Cause) {
 	s.sessions.remove(session)
 	left := s.channels.unsubscribeAll(session)
 	if !session.peer { // peers change no interest
@@ -29,7 +35,6 @@ func (s *Server) removeSession(session *session, e event, drop bool, goodbye *ou
 	} else if session.isClient() {
 		s.notifySessionRemoved(session, left, why)
 	}
-	return waiting, true
 }
 
 // notifyPeerGone tells the cloud that a peer is gone.
@@ -50,6 +55,8 @@ func (s *Server) sweepUntil(ctx context.Context) {
 			// and what clients sent meanwhile is read before the next tick.
 			s.sweepExpired(now)
 			s.conns.CloseExpired(now)
+			s.closeUnusedSockets(now)
+			s.shedLargestQueues() // answers, appends and cursors fill the backlog, too
 		case <-ctx.Done():
 			return
 		}
@@ -62,6 +69,7 @@ func (s *Server) sweepExpired(now time.Time) {
 		k.abort()
 	}
 	for _, session := range s.sessions.all() {
+		session.extendWhileReplyWaits(now)
 		why, over := session.hasExpired(now)
 		if !over {
 			continue

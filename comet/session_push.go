@@ -56,8 +56,8 @@ func (s *session) isAckDueLocked() bool {
 		return false
 	}
 	cfg := &s.srv.cfg
-	holdsMuch := messages > cfg.MaxQueue/ackAtMessagesDivisor || size > cfg.MaxQueueBytes/ackAtBytesDivisor
-	cometNeedsRoom := s.backlogSteps > 0 && s.srv.backlog.quarterFull()
+	holdsMuch := messages > cfg.queueLength()/ackAtMessagesDivisor || size > cfg.MaxQueueBytes/ackAtBytesDivisor
+	cometNeedsRoom := s.queueMemoryLocked() >= meteredFrom && s.srv.backlog.quarterFull()
 	blocksCatchUp := s.follower != nil && s.follower.cursors.Behind() && !s.hasRoomForCatchUpLocked()
 	blocksDrain := s.drain == drainDue && !s.ackedInDrain
 	return holdsMuch || cometNeedsRoom || blocksCatchUp || blocksDrain

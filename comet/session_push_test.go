@@ -91,15 +91,24 @@ func TestPushNeedsFewAcknowledgements(t *testing.T) {
 }
 
 func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
-	for name, change := range map[string]func(*comet.Config){
-		"for the session's limit": func(c *comet.Config) { c.MaxQueueBytes = 16 * 25_000 },
-		"for the comet's limit":   func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = 4<<20, 4<<20 },
+	for name, c := range map[string]struct {
+		maxQueueBytes int
+		heldByOthers  int // bytes of messages, which count twice
+	}{
+		"for the session's limit": {16 * 25_000, 0},
+		"for the comet's limit":   {4 << 20, 1<<19 - 25_000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				w := newWorld(t)
-				r := w.comet(change)
+				r := w.comet(func(cfg *comet.Config) {
+					cfg.MaxQueueBytes = c.maxQueueBytes
+					cfg.MaxTotalQueueBytes = 4 << 20
+				})
+				absent := w.countingUser(r, true)
+				absent.leave()
+				w.must(r.Session(absent.id).Deliver("/large", strings.Repeat("x", c.heldByOthers)))
 				for range 40 {
 					w.countingUser(r, true, "/plain")
 				}
@@ -108,7 +117,7 @@ func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
 				for _, kept := range []int{1, 2} {
 					w.must(channel.Publish(nil, strings.Repeat("x", 10_000)))
 					w.settle()
-					w.equal("kept", r.queued(), 40*kept)
+					w.equal("kept", r.queued(), 1+40*kept)
 				}
 				w.must(channel.Publish(nil, strings.Repeat("x", 10_000)))
 				w.settle()
@@ -433,7 +442,7 @@ func TestBurstBeyondTheTotalLimitKeepsSessionsThatRead(t *testing.T) {
 		for range 200 {
 			w.must(channel.Publish(nil, strings.Repeat("x", 2000)))
 			synctest.Wait()
-			if kept := r.count("queue_bytes"); kept > total+3*4096 { // the first 4 KiB of a queue are free
+			if kept := r.count("queue_bytes"); kept > 3*total/2 { // three queues share messages that count twice
 				w.Fatalf("%v bytes are kept", kept)
 			}
 		}

@@ -2,6 +2,7 @@ package comet
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -72,19 +73,23 @@ func (s *session) wakeDeliveryLocked() {
 	}
 }
 
+// anySize is the room for messages that leave over a socket, which writes their shared frames and copies nothing.
+const anySize = math.MaxInt
+
 // releaseMessagesLocked decides which messages go with an HTTP answer or a reply, lets them leave, and returns
-// them. The slice is valid until the mailbox changes. reply is nil if they go with no reply to a
-// connect or handshake.
-func (s *session) releaseMessagesLocked(reply *bayeux.Reply) []*outgoing {
+// them. They fit in room bytes, unless there is only one. The slice is valid until the mailbox changes. reply is nil if they
+// go with no reply to a connect or handshake.
+func (s *session) releaseMessagesLocked(reply *bayeux.Reply, room int) []*outgoing {
 	s.stopLazyTimerLocked()
-	n := len(s.mailbox.Waiting())
+	var n int
 	switch rule := s.mailbox.Rule(); {
 	case rule == mailbox.ByBatch && reply != nil:
-		n = s.releaseBatchLocked(reply)
+		n = s.releaseBatchLocked(reply, room)
 	case rule == mailbox.ByCount:
-		n = s.messageLimit.fitInAnswer(s.mailbox.Waiting())
+		room = min(room, s.messageLimit.maxAnswer())
 		fallthrough
 	default:
+		n = fitInAnswer(s.mailbox.Waiting(), room)
 		s.mailbox.Release(n)
 	}
 	if s.follower != nil && reply != nil {
@@ -99,10 +104,21 @@ func (s *session) takeMessagesLocked(reply *bayeux.Reply) []*outgoing {
 	if !s.mailbox.CanTake() {
 		return nil
 	}
-	s.releaseMessagesLocked(reply)
+	s.releaseMessagesLocked(reply, s.roomForAnswerLocked(reply))
 	taken := s.mailbox.Take()
 	s.mailboxChangedLocked()
 	return taken
+}
+
+// roomForAnswerLocked returns how large an HTTP answer may be. An answer is a copy of its messages, so when memory is short
+// the rest waits in the queue, where it is shared, for the client's next request.
+func (s *session) roomForAnswerLocked(reply *bayeux.Reply) int {
+	isLastAnswer := !s.state.isLive() || (reply != nil && !reply.Successful)
+	confirmsWholeQueue := s.follower != nil && !s.isCountingClientLocked() // its next positions must name all that was queued
+	if isLastAnswer || confirmsWholeQueue || s.peer {
+		return anySize
+	}
+	return s.srv.backlog.roomForAnswer()
 }
 
 // takeMessages returns what an HTTP answer, other than to a connect, may carry.
@@ -139,7 +155,7 @@ func (s *session) takeForHandshake() []*outgoing {
 	}
 	var reply bayeux.Reply // the real one has the number of the batch already
 	if s.handshakeSocket != nil {
-		return slices.Clone(s.releaseMessagesLocked(&reply))
+		return slices.Clone(s.releaseMessagesLocked(&reply, anySize))
 	}
 	return s.takeMessagesLocked(&reply)
 }

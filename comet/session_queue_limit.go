@@ -1,80 +1,27 @@
 package comet
 
 import (
+	"cmp"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 )
 
-// backlog counts the bytes queued in all sessions, plus those of large answers that clients have not
-// read yet. (One client can leave many answers unread, each holding all its unacknowledged messages.)
-// Sessions report their share in whole steps, so a session whose queue stays nearly empty never
-// touches the shared counter.
-type backlog struct {
-	max   int64 // fixed after construction
-	bytes atomic.Int64
-}
-
-// backlogStep is the unit in which a session's backlog is counted. The remainder is ignored.
-const backlogStep = 4 << 10
-
-// toBacklogSteps is how many whole steps n bytes are.
-func toBacklogSteps(n int) int { return n / backlogStep }
-
-// fits reports whether the backlog can grow by the given number of steps.
-func (b *backlog) fits(more int) bool {
-	return more <= 0 || b.bytes.Load()+int64(more)*backlogStep <= b.max
-}
-
-// halfFull reports whether durable messages should leave the remaining room to plain ones.
-func (b *backlog) halfFull() bool { return b.bytes.Load() > b.max/2 }
-
-// quarterFull reports whether counting clients should acknowledge early, so that it does not come to halfFull.
-func (b *backlog) quarterFull() bool { return b.bytes.Load() > b.max/4 }
-
-// reserve reserves n bytes for an answer that cannot be written at once. It returns false if the
-// backlog has no room.
-func (b *backlog) reserve(n int) bool {
-	if b.bytes.Add(int64(n)) > b.max {
-		b.bytes.Add(-int64(n))
-		return false
-	}
-	return true
-}
-
-func (b *backlog) release(n int) { b.bytes.Add(-int64(n)) }
-
-// reportDroppedAnswer records that an answer did not fit in the backlog, so its connection is being closed.
-// Its messages count as dropped unless they are resent for lack of an acknowledgement.
-func (s *Server) reportDroppedAnswer(session *session, messages int) {
-	if session == nil || session.acknowledges() {
-		messages = 0
-	}
-	s.countDropped(DropTotalBytes, messages)
-	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
-		s.log.Warn("reply dropped: too much is queued already", zap.String("reason", string(DropTotalBytes)),
-			zap.Int("messages", messages), zap.Int("suppressed", suppressed))
-	}
-}
-
-// mailboxChangedLocked follows every change in the mailbox's size, and updates the session's share of the
-// backlog. An ended session counts as zero: its messages are sent with its last answer or not at all.
+// mailboxChangedLocked follows every change in the mailbox's size.
 func (s *session) mailboxChangedLocked() {
 	if s.follower != nil {
 		s.dropStaleLocked()
 		s.scheduleCatchUpLocked()
 	}
-	now := 0
-	if s.state.isLive() {
-		now = toBacklogSteps(s.mailbox.Bytes())
-	}
-	if now != s.backlogSteps {
-		s.srv.backlog.bytes.Add(int64(now-s.backlogSteps) * backlogStep)
-		s.backlogSteps = now
-	}
+	s.meterLocked()
 }
+
+// usualQueueLength stands in for a MaxQueue of 0, wherever a number of messages is needed.
+const usualQueueLength = 5000
+
+// queueLength is the basis of the limits on links, local sessions and appends, and of the windows that are parts of a queue.
+func (c *Config) queueLength() int { return cmp.Or(c.MaxQueue, usualQueueLength) }
 
 // multiplyCapped multiplies a limit by a positive factor without overflowing, which on 32 bits takes only
 // 128 MiB times 16. The result is less than math.MaxInt.
@@ -88,10 +35,15 @@ func multiplyCapped(limit, factor int) int {
 // queueLimits returns how many messages and bytes the session's mailbox may hold.
 func (s *session) queueLimits() (messages, bytes int) {
 	c := &s.srv.cfg
-	if s.peer {
-		return multiplyCapped(c.MaxQueue, c.PeerQueueFactor), multiplyCapped(c.MaxQueueBytes, c.PeerQueueFactor)
+	switch {
+	case s.peer:
+		return multiplyCapped(c.queueLength(), c.PeerQueueFactor), multiplyCapped(c.MaxQueueBytes, c.PeerQueueFactor)
+	case s.local != nil:
+		return c.queueLength(), c.MaxQueueBytes
 	}
-	return c.MaxQueue, c.MaxQueueBytes
+	// A count would cut a client that reads as fast as it can, in any burst that comes within one round trip. The backlog
+	// bounds what small messages take in memory.
+	return cmp.Or(c.MaxQueue, math.MaxInt), c.MaxQueueBytes
 }
 
 // makeRoomLocked tells whether the session can take one more message. What was sent and not acknowledged takes room: a
@@ -118,9 +70,6 @@ func (s *session) makeRoomLocked(o *outgoing) (Drop, bool) {
 	}
 	maxMessages, maxBytes := s.queueLimits()
 	b.Evict(maxMessages-1, maxBytes-len(o.json))
-	if s.exceededLimitLocked(o, b.Len(), b.Bytes()) == DropTotalBytes {
-		b.Evict(0, 0)
-	}
 	return "", true
 }
 
@@ -133,8 +82,6 @@ func (s *session) exceededLimitLocked(o *outgoing, messages, bytes int) Drop {
 		return DropQueueMessages
 	case bytes > 0 && bytes+len(o.json) > maxBytes:
 		return DropQueueBytes
-	case !s.peer && !s.srv.backlog.fits(toBacklogSteps(bytes+len(o.json))-s.backlogSteps):
-		return DropTotalBytes
 	}
 	return ""
 }
@@ -152,44 +99,61 @@ func (s *session) blameAcknowledgementsLocked(why Drop) Drop {
 	return why
 }
 
-// handleOverflow handles a message that did not fit in a session's queue. It drops the message or cuts the
-// session, according to FullQueue. Acknowledgements promise delivery, so with them a message is
-// dropped only if it is too large for the client, or unreadable.
-func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bool) {
-	if why == DropUnreadable {
-		s.dropUnparsable(session, o)
-		return false
-	}
-	if why == DropTooLarge {
-		s.reportTooLarge(session, o.sizeRecord())
-		return false
-	}
-	if s.cfg.FullQueue == FullQueueDrop && !session.acknowledges() {
-		s.countDropped(why, 1)
-		if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
-			s.log.Warn("messages dropped: a queue is full", zap.String("reason", string(why)),
-				zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("suppressed", suppressed))
-		}
-		return false
-	}
-	s.endOverflowedSession(session, why)
-	return true
+// mayDropLocked reports whether a full queue costs the session messages, rather than its life. Acknowledgements promise
+// delivery, so with them it never does.
+func (s *session) mayDropLocked() bool {
+	return s.srv.cfg.FullQueue == FullQueueDrop && !s.acknowledgesLocked()
 }
 
-// endOverflowedSession ends a session whose queue is full. Its client is told to handshake when it
-// comes next; a socket that it does not read is closed.
-func (s *Server) endOverflowedSession(session *session, why Drop) {
-	waiting, ok := s.removeSession(session, eventEnd, true, nil, CauseQueue)
-	if !ok {
-		return
+func (s *session) mayDrop() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mayDropLocked()
+}
+
+// handleOverflow handles a message that did not fit in a session's queue. It drops the message or cuts the
+// session, according to FullQueue. A message that is too large for the client, or unreadable, is always dropped.
+func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bool) {
+	switch {
+	case why == DropUnreadable:
+		s.dropUnparsable(session, o)
+	case why == DropTooLarge:
+		s.reportTooLarge(session, o.sizeRecord())
+	case session.mayDrop():
+		s.reportDroppedMessages(session, why, 1)
+	default:
+		s.endOverflowedSession(session, why)
+		return true
 	}
+	return false
+}
+
+func (s *Server) reportDroppedMessages(session *session, why Drop, messages int) {
+	s.countDropped(why, messages)
+	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
+		s.log.Warn("messages dropped: a queue is full", zap.String("reason", string(why)),
+			zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("suppressed", suppressed))
+	}
+}
+
+// endOverflowedSession ends a session whose queue has no room for one more message.
+func (s *Server) endOverflowedSession(session *session, why Drop) {
+	if waiting, ok := session.end(eventEnd, true, nil); ok {
+		s.finishOverflowedSession(session, why, waiting+1)
+	}
+}
+
+// finishOverflowedSession follows the end of a session whose queue is full. Its client is told to handshake when it
+// comes next; a socket that it does not read is closed.
+func (s *Server) finishOverflowedSession(session *session, why Drop, dropped int) {
+	s.forgetSession(session, CauseQueue)
 	session.endHeldConnect(outcomeCut)
 	if k := session.socket(); k != nil {
 		k.closeSuperseded()
 	}
-	s.countDropped(why, waiting+1)
+	s.countDropped(why, dropped)
 	s.stats.cuts.WithLabelValues(string(why)).Inc()
 	s.log.Warn("session cut: its queue is full", zap.String("reason", string(why)),
-		zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("messages", waiting))
+		zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("messages", dropped))
 	s.notifyPeerGone(session, false)
 }

@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -14,67 +15,6 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
-
-// The total size of all queues is limited, and delivery frees it.
-func TestBacklogOfAllSessions(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		f := start(t, func(c *Config) {
-			c.MaxMessageSize, c.MaxQueueBytes, c.MaxTotalQueueBytes = 64<<10, 64<<10, 64<<10
-		})
-		var ids []string
-		for range 3 {
-			ids = append(ids, f.connected("/b"))
-		}
-		other := f.connected()
-		data := `"` + strings.Repeat("z", 8<<10) + `"`
-		for i := 0; f.drops(DropTotalBytes) == 0; i++ {
-			if i == 100 {
-				t.Fatal("never cut")
-			}
-			publish(f, other, "/b", data)
-			if held := f.Server.backlog.bytes.Load(); held > 64<<10 {
-				t.Fatalf("%d bytes wait", held)
-			}
-		}
-		if f.Sessions() == len(ids)+1 || f.cutsBy(DropTotalBytes) == 0 {
-			t.Error("nobody was cut")
-		}
-		for _, id := range ids {
-			f.post(id, connectBody) // answered at once: with what waits, or with 402
-		}
-		if held := f.Server.backlog.bytes.Load(); held != 0 {
-			t.Errorf("%d bytes are held by nobody", held)
-		}
-	})
-}
-
-// A peer's queue counts towards the total, but the limit does not cut the peer. Short queues do not count.
-func TestBacklogStepsAndPeers(t *testing.T) {
-	testenv.Run(t, func(t *testing.T) {
-		f := start(t, func(c *Config) { c.MaxTotalQueueBytes = c.MaxQueueBytes })
-		peer, small := f.newSession("p", true), f.newSession("x", false)
-		peer.acceptHandshake(longPolling)
-		small.acceptHandshake(longPolling)
-		big := &outgoing{json: make([]byte, 2<<20)}
-		for range 3 {
-			if why, ok := peer.enqueue(big); !ok {
-				t.Fatalf("peer: %s", why)
-			}
-		}
-		if why, ok := small.enqueue(&outgoing{json: make([]byte, backlogStep-1)}); !ok {
-			t.Errorf("a short one: %s", why)
-		}
-		if why, ok := small.enqueue(&outgoing{json: make([]byte, backlogStep)}); ok || why != DropTotalBytes {
-			t.Errorf("one more: %s, %v", why, ok)
-		}
-		peer.end(eventEnd, true, nil)
-		if why, ok := small.enqueue(&outgoing{json: make([]byte, backlogStep)}); !ok {
-			t.Errorf("with room again: %s", why)
-		}
-		small.end(eventEnd, true, nil)
-	})
-}
 
 // With the policy "drop" the session lives on without the message.
 func TestFullQueueDrops(t *testing.T) {
@@ -103,96 +43,6 @@ func TestFullQueueDrops(t *testing.T) {
 			t.Errorf("%v deliveries counted of what was dropped", n)
 		}
 	})
-}
-
-// The queue of an ended session leaves the total, even if it is never delivered.
-func TestBacklogOfTheEnded(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		f := start(t, nil)
-		id := f.connected("/b")
-		publish(f, f.connected(), "/b", `"`+strings.Repeat("z", 8<<10)+`"`)
-		if f.Server.backlog.bytes.Load() == 0 {
-			t.Fatal("nothing waits")
-		}
-		f.DropSession(id)
-		if n := f.Server.backlog.bytes.Load(); n != 0 {
-			t.Errorf("%d bytes are held by nobody", n)
-		}
-	})
-}
-
-// Each answer repeats the unacknowledged messages. Unread answers on many connections stay within MaxTotalQueueBytes.
-func TestAnswersThatNobodyReads(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		const limit = 8 << 20
-		f := start(t, func(c *Config) { c.MaxTotalQueueBytes = limit })
-		id, other := f.acking(), f.connected()
-		data := `"` + strings.Repeat("z", 60<<10) + `"`
-		for range 29 {
-			publish(f, other, "/b", data)
-		}
-		var conns []net.Conn
-		for range 12 { // of 1.7 MiB each, of which a connection takes a seventh
-			conn := f.narrow()
-			sendPost(conn, strings.ReplaceAll(acked(0, `"timeout":0`), "%", id))
-			if _, err := conn.Read(make([]byte, 1)); err != nil { // a newer one would leave it without messages
-				t.Fatal(err)
-			}
-			conns = append(conns, conn)
-		}
-		eventually(t, "an answer without room", func() bool { return f.session(id) != nil && f.closedOne(conns) })
-		if n := f.Server.backlog.bytes.Load(); n > limit || n < limit/2 {
-			t.Errorf("%d bytes are held", n)
-		}
-		if n := f.drops(DropTotalBytes); n != 0 {
-			t.Errorf("%v messages are lost although they come again", n)
-		}
-		for _, conn := range conns {
-			conn.Close()
-		}
-		own := int64(f.session(id).mailbox.Bytes()) / backlogStep * backlogStep
-		eventually(t, "given back", func() bool { return f.Server.backlog.bytes.Load() == own })
-	})
-}
-
-// closedOne tells whether a connection was closed by the comet.
-func (f *fixture) closedOne(conns []net.Conn) bool {
-	for _, conn := range conns {
-		if _, err := conn.Write([]byte{' '}); err != nil {
-			return true
-		}
-	}
-	return false
-}
-
-func sendPost(conn net.Conn, body string) { conn.Write([]byte(post("", body))) }
-
-// A parked connect's answer is dropped if the backlog has no room, and its messages are counted as lost.
-func TestParkedAnswerWithoutRoom(t *testing.T) {
-	t.Parallel()
-	testenv.NeedLinux(t, testenv.Epoll)
-	f := start(t, nil)
-	id := f.connected()
-	conn := f.narrow()
-	sendPost(conn, strings.ReplaceAll(connectBody, "%", id))
-	f.waitParked(1)
-	others := f.Server.backlog.max
-	f.Server.backlog.bytes.Add(others)
-	session := f.session(id)
-	session.mu.Lock()
-	session.putSilently(&outgoing{json: make([]byte, 2<<20)})
-	session.wakeDeliveryLocked()
-	session.mu.Unlock()
-	eventually(t, "the connection closed", func() bool { return f.closedOne([]net.Conn{conn}) })
-	if n := f.drops(DropTotalBytes); n != 1 {
-		t.Errorf("%v messages are counted", n)
-	}
-	if n := f.Server.backlog.bytes.Load(); n != others {
-		t.Errorf("%d bytes are held by nobody", n-others)
-	}
-	f.Server.backlog.bytes.Add(-others)
 }
 
 // A client that stops reading delays nobody, is cut when its queue is full, and
@@ -309,6 +159,63 @@ func TestQueueLimit(t *testing.T) {
 		}
 		mustHold(t, f.post(id, connectBody), "402::session_unknown", `"reconnect":"handshake"`)
 	})
+}
+
+// Unless MaxQueue is set, only bytes limit a burst that comes between two polls.
+func TestBurstOfSmallMessagesBetweenTwoPolls(t *testing.T) {
+	t.Parallel()
+	const burst = 25_000
+	for maxQueue, want := range map[int]int{0: burst, usualQueueLength: 0} {
+		t.Run(fmt.Sprint("max-queue ", maxQueue), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, func(c *Config) { c.MaxQueue = cmp.Or(maxQueue, DefaultConfig().MaxQueue) })
+				id := f.connected("/b")
+				for i := range burst {
+					if err := f.channel("/b").Publish(nil, i); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := strings.Count(f.post(id, connectBody), `"data"`); got != want {
+					t.Errorf("got %d messages, want %d", got, want)
+				}
+			})
+		})
+	}
+}
+
+// A client cannot send its next connect before it has read the reply to the last, which waits behind its messages.
+func TestSlowReaderKeepsItsSession(t *testing.T) {
+	t.Parallel()
+	for _, connectOnly := range []bool{false, true} {
+		t.Run(fmt.Sprint("meta-connect-deliver-only ", connectOnly), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				const messages = 60
+				f := start(t, func(c *Config) {
+					c.MetaConnectDeliverOnly = connectOnly
+					c.WebSocketPermessageDeflate = false
+				})
+				c := f.ws().shake("/b")
+				f.deliver(c.id, messages, 60_000)
+				c.say(connectBody)
+				for got, replied := 0, false; got < messages || !replied; time.Sleep(1500 * time.Millisecond) {
+					if frame := c.hear(); strings.Contains(frame, `"data"`) {
+						got++
+					} else {
+						replied = true
+					}
+				}
+				if f.Session(c.id) == nil {
+					t.Fatal("the session has expired while its client was reading")
+				}
+				time.Sleep(f.cfg.MaxInterval + 2*f.cfg.SweepPeriod)
+				if f.Session(c.id) != nil {
+					t.Error("the session lives on, although its client has read the reply and sends no connect")
+				}
+			})
+		})
+	}
 }
 
 // A client that asks without listening is slowed down, not served without limit.

@@ -69,7 +69,7 @@ func (r *registry) clientSessions() []*session {
 	defer r.mu.RUnlock()
 	all := make([]*session, 0, len(r.byID)-r.peers)
 	for _, s := range r.byID {
-		if !s.peer && s.local == nil {
+		if s.isRemoteClient() {
 			all = append(all, s)
 		}
 	}

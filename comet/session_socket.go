@@ -87,7 +87,7 @@ func (s *session) leaveSocketLocked() {
 
 // sendConnectReplyLocked sends the session's messages and then a connect reply over its socket.
 func (s *session) sendConnectReplyLocked(reply bayeux.Reply) {
-	s.releaseMessagesLocked(&reply)
+	s.releaseMessagesLocked(&reply, anySize)
 	s.mailbox.SetReply(asOutgoing(&reply), 0)
 	s.sock.wakeWriter()
 }
@@ -149,4 +149,19 @@ func (s *session) endLease(n int) {
 	s.mailboxChangedLocked()
 	s.wakeDeliveryLocked()
 	s.closeIfSentLocked()
+}
+
+// extendWhileReplyWaits keeps the session from expiring while its replies wait behind messages, because a client cannot send
+// its next connect until it has read that far. The write timeout closes the socket of a client that does not read.
+func (s *session) extendWhileReplyWaits(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isWaitingForConnect := !s.deadline.IsZero() && s.drain != drainDone && !s.moved
+	if !isWaitingForConnect || s.sock == nil {
+		return
+	}
+	isReplyInMailbox := s.connectOnly && !s.mailbox.Idle()
+	if isReplyInMailbox || s.sock.hasUnsentReplies() {
+		s.deadline = now.Add(s.lifetimeLocked())
+	}
 }

@@ -71,6 +71,13 @@ func (k *socket) noteRepliesSent(n int) {
 	k.armPollerLocked()
 }
 
+// hasUnsentReplies reports whether replies have yet to be written.
+func (k *socket) hasUnsentReplies() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unsent > 0 && !k.writeClosed
+}
+
 // isReaderPausedLocked reports whether reading is paused because the client is not reading its replies.
 func (k *socket) isReaderPausedLocked() bool { return k.unsent > replyLimit && !k.writeClosed }
 

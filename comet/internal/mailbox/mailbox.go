@@ -18,6 +18,9 @@ import "slices"
 type List[M any] interface {
 	~[]M
 	Bytes() int
+	// Ref and Unref add and remove a reference to each message, and return the memory that this takes or frees.
+	Ref() int
+	Unref() int
 }
 
 // Mailbox is a sequence of messages, which other mailboxes may share. The zero value is empty and confirms AtOnce.
@@ -29,6 +32,8 @@ type Mailbox[M comparable, L List[M]] struct {
 	released int // items[written:released] may leave
 	ledger   *ledger
 
+	unreported int // see meter.go
+
 	reply   M // if not zero, it goes to the next writer ahead of items[replyAt]
 	replyAt int32
 
@@ -36,12 +41,14 @@ type Mailbox[M comparable, L List[M]] struct {
 	flow    flow
 	urgent  bool // items[released:] are not empty, and should not wait
 	writing bool // a writer has a lease
+	metered bool
 }
 
 // Put appends a message of the given size. Unless it is urgent, it may wait for one that is, or for Flush.
 func (b *Mailbox[M, L]) Put(m M, bytes int, urgent bool) {
 	b.items = append(b.items, m)
 	b.bytes += bytes
+	b.ref(b.items[len(b.items)-1:])
 	b.urgent = b.urgent || urgent
 }
 
@@ -109,7 +116,8 @@ func (b *Mailbox[M, L]) CanTake() bool { return b.leased == 0 && b.flow == flowi
 func (b *Mailbox[M, L]) Take() L {
 	taken := b.items[b.written:b.released]
 	if b.rule == AtOnce && b.Queued() == 0 {
-		*b = Mailbox[M, L]{writing: b.writing}
+		b.unref(taken)
+		*b = Mailbox[M, L]{writing: b.writing, metered: b.metered, unreported: b.unreported}
 		return taken
 	}
 	taken = slices.Clone(taken)
@@ -171,6 +179,7 @@ func (b *Mailbox[M, L]) Remove(match func(M) bool) {
 			continue
 		}
 		b.bytes -= b.items[i : i+1].Bytes()
+		b.unref(b.items[i : i+1])
 		if kept < b.released {
 			b.released--
 		}
@@ -201,6 +210,7 @@ func (b *Mailbox[M, L]) removeFirst(n int) {
 	if n < len(b.items) {
 		bytes = b.items[:n].Bytes()
 	}
+	b.unref(b.items[:n])
 	b.items, b.bytes = deleteRange(b.items, 0, n), b.bytes-bytes
 	b.written, b.released, b.replyAt = max(b.written-n, 0), b.released-n, max(b.replyAt-int32(n), 0)
 	if l := b.ledger; l != nil {

@@ -10,6 +10,7 @@ import (
 type message struct {
 	id, size int
 	reply    bool
+	refs     int
 	batch    int64 // only the model uses it
 }
 
@@ -22,6 +23,16 @@ func (l list) Bytes() (n int) {
 		n += m.size
 	}
 	return n
+}
+
+func (l list) Ref() int   { return l.addRefs(1) }
+func (l list) Unref() int { return l.addRefs(-1) }
+
+func (l list) addRefs(n int) int {
+	for _, m := range l {
+		m.refs += n
+	}
+	return l.Bytes()
 }
 
 func isReply(m *message) bool { return m.reply }
@@ -100,6 +111,8 @@ type trial struct {
 	m     model
 	ids   int
 	where string
+
+	metered bool
 }
 
 func (t *trial) same(what string, got, want any) {
@@ -115,6 +128,10 @@ func (t *trial) newMessage() *message {
 
 func (t *trial) step() {
 	b, m := &t.b, &t.m
+	if t.IntN(20) == 0 {
+		b.SetMetered(!b.Metered())
+		t.metered = !t.metered
+	}
 	switch t.IntN(16) {
 	case 0, 1, 2, 3:
 		x, urgent := t.newMessage(), t.IntN(2) == 0
@@ -254,6 +271,14 @@ func (t *trial) compare() {
 	all, released := m.all(), m.released.messages()
 	if err := b.Check(); err != nil || !slices.Equal(b.items, all) {
 		t.Fatalf("%s: has %v, want %v: %v", t.where, b.items, all, err)
+	}
+	var referenced list
+	if t.metered {
+		referenced = all
+	}
+	hasOneRefEach := !slices.ContainsFunc(referenced, func(x *message) bool { return x.refs != 1 })
+	if !hasOneRefEach || b.Unreported() != referenced.Bytes() {
+		t.Fatalf("%s: references take %d bytes, want one for each of %v", t.where, b.Unreported(), referenced)
 	}
 	unwritten, bytes := b.Unwritten()
 	flowing := !m.suspended && !m.resending

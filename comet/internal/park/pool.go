@@ -109,11 +109,11 @@ func (p *Pool) takeExpired(now time.Time) (all []*Conn) {
 }
 
 // Evict closes up to n of the connections that have been idle longest, to make room, and
-// returns how many.
-func (p *Pool) Evict(n int) int {
+// returns how many. It spares those that became idle after since.
+func (p *Pool) Evict(n int, since time.Time) int {
 	p.mu.Lock()
 	var out []*Conn
-	for c := p.idle.first; c != nil && len(out) < n; c = p.idle.first {
+	for c := p.idle.first; c != nil && len(out) < n && !c.idleSince.After(since); c = p.idle.first {
 		c.removeFromList()
 		out = append(out, c)
 	}

@@ -382,13 +382,13 @@ func TestEvict(t *testing.T) {
 	s.await("idle", func(n Stats) bool { return n.Idle == 1 })
 	second := s.connect()
 	s.await("idle", func(n Stats) bool { return n.Idle == 2 })
-	if n := s.pool.Evict(1); n != 1 {
+	if n := s.pool.Evict(1, time.Now()); n != 1 {
 		t.Errorf("%d closed", n)
 	}
 	first.hearEnd()
 	second.ask("/1")
 	second.hear("/1")
-	if n := s.pool.Evict(0); n != 0 {
+	if n := s.pool.Evict(0, time.Now()); n != 0 {
 		t.Errorf("%d closed", n)
 	}
 }
@@ -404,7 +404,7 @@ func TestRequestRenewsAConnection(t *testing.T) {
 	}
 	all[1].ask("/1")
 	all[1].hear("/1")
-	if n := s.pool.Evict(2); n != 2 {
+	if n := s.pool.Evict(2, time.Now()); n != 2 {
 		t.Errorf("%d closed, want 2", n)
 	}
 	all[0].hearEnd()
