@@ -145,7 +145,8 @@ func (c *Client) ClientID() string {
 // Batch sends all requests in one frame or HTTP request and returns the replies in the same order.
 // Unsuccessful replies are not an error of Batch; see [Reply.Err]. Batches from one goroutine are
 // sent in the order of the calls. If the positions of [Config.Durable] enlarge a batch to more than 4 KiB, it is sent in
-// parts, one after the other.
+// parts, one after the other. With [Config.Durable], a batch also waits until earlier subscribes and unsubscribes of the
+// same channels have been answered.
 //
 // After an error other than [ErrNoSession] and [ErrBusy], it is unknown what the server has done.
 // Nothing is ever sent twice.
@@ -159,10 +160,17 @@ func (c *Client) Batch(ctx context.Context, reqs []Request) ([]Reply, error) {
 		s = *c.session
 	}
 	c.mu.Unlock()
+	if t := c.positions.takeTurn(s.requests, reqs); t != nil {
+		return c.runBatchInTurn(ctx, new(s), t, reqs)
+	}
+	return c.runBatch(ctx, &s, reqs)
+}
+
+func (c *Client) runBatch(ctx context.Context, s *session, reqs []Request) ([]Reply, error) {
 	if err := c.positions.applyRequestedOrigins(reqs); err != nil {
 		return nil, err
 	}
-	replies, err := c.sendBatch(ctx, &s, reqs)
+	replies, err := c.sendBatch(ctx, s, reqs)
 	c.positions.noteOutcome(s.requests, reqs, replies, err)
 	return replies, err
 }

@@ -81,9 +81,10 @@ func (c *Client) setResumeOrigin(subscription string, o origin) {
 	}
 }
 
-// setOriginLocked defers the origin of a subscription that the session has: its next message would move the position on.
+// setOriginLocked defers the origin of a subscription that the session has, or has asked for: its next message or reply
+// would move the position on.
 func (p *positions) setOriginLocked(name string, o origin) {
-	if p.requests.accepted[name] {
+	if p.requests.accepted[name] || p.requests.lastTurn[name] != nil {
 		p.deferred[name] = o
 		return
 	}
@@ -200,7 +201,7 @@ func (p *positions) receiveLocked(m *bayeux.Message, awaited bool, g *progress) 
 	if m.Channel == bayeux.MetaUnsubscribe {
 		// Not before the reply: if the request is refused or lost, the server goes on asking for the position.
 		for _, name := range names {
-			if p.unsubscribing[name] == m.ID {
+			if isUndone := p.requests.waitingSubscribes[name] > 0; p.unsubscribing[name] == m.ID && !isUndone {
 				p.queued.Unsubscribe(name)
 				delete(p.unsubscribing, name)
 				delete(p.given, name)

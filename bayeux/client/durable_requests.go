@@ -19,10 +19,16 @@ type requests struct {
 	accepted           map[string]bool
 	lacking            map[string]bool // the application wants it, and the server may not have it
 	unsubscribePending map[string]bool // an unsubscribe has had no answer, and may yet undo a later subscribe
+
+	lastTurn          map[string]*turn // see durable_turns.go
+	waitingSubscribes map[string]int   // how many wait for their turn
 }
 
 func newRequests() *requests {
-	return &requests{map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	return &requests{
+		accepted: map[string]bool{}, lacking: map[string]bool{}, unsubscribePending: map[string]bool{},
+		lastTurn: map[string]*turn{}, waitingSubscribes: map[string]int{},
+	}
 }
 
 func (p *positions) beginSession() *requests {

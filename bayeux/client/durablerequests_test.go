@@ -1,12 +1,14 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
@@ -197,5 +199,57 @@ func TestDurableOverlapInAnotherProcess(t *testing.T) {
 			s.settle()
 			s.equal("messages", second.told, want)
 		}
+	})
+}
+
+// An application subscribes from an expired position, and unsubscribes and subscribes again before the first reply has come.
+func TestDurableGapIsToldOnceAcrossARemount(t *testing.T) {
+	for _, givesUp := range []bool{false, true} {
+		t.Run(fmt.Sprint("the first call is cancelled: ", givesUp), func(t *testing.T) {
+			onStage(t, func(s *stage) {
+				const latency = 100 * time.Millisecond
+				s.publish("/d/x", 5)
+				s.log.Expire(1)
+				s.network.SetLatency(latency)
+				s.replaceComet()
+				r := s.run(s.application(func(*reader) {}))
+				r.ResumeAfter("/d/x", 1)
+				mounted, unmount := context.WithCancel(r.ctx)
+				defer unmount()
+				go r.Subscribe(mounted, "/d/x")
+				for !slices.Contains(s.server.Interests(), "/d/x") {
+					time.Sleep(latency / 10) // until the reply is on its way
+				}
+				if givesUp {
+					unmount()
+				}
+				go r.Unsubscribe(r.ctx, "/d/x")
+				synctest.Wait()
+				go r.Subscribe(r.ctx, "/d/x")
+				want := []string{fmt.Sprint(resume.Gap{Subscription: "/d/x", Reason: resume.Expired})}
+				for range 20 {
+					want = append(want, s.publish("/d/x", 1)...)
+					time.Sleep(latency / 2)
+				}
+				s.settle()
+				s.equal("gaps and messages", r.told, want)
+			})
+		})
+	}
+}
+
+// A subscribe that waits for its turn is not overtaken by the unsubscribe that follows it.
+func TestDurableRequestsOfOneNameKeepTheirOrder(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.network.SetLatency(100 * time.Millisecond)
+		r := s.run(s.application(func(*reader) {}))
+		for _, request := range []func(context.Context, ...string) error{r.Subscribe, r.Unsubscribe, r.Subscribe, r.Unsubscribe} {
+			go request(r.ctx, "/d/x")
+			synctest.Wait()
+		}
+		s.settle()
+		s.publish("/d/x", 1)
+		s.settle()
+		s.equal("messages and position", []any{r.told, r.Position("/d/x")}, "[[] 0]")
 	})
 }
