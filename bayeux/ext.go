@@ -27,7 +27,8 @@ const (
 
 // ExtSession is sent with a handshake, as an object, to ask about the session. If the reply has "senders":true under
 // the same key, ExtUser in the ext of a message is the user who has published it: no publisher can write it. From any other
-// server, it may be forged.
+// server, it may be forged. Likewise, with "times":true, a message that has a position has the time at which it was
+// stored under "halley.storedAt", in RFC 3339.
 const (
 	ExtSession = "halley.session"
 	ExtUser    = "halley.user"

@@ -165,7 +165,7 @@ func (s *session) encodeEntry(e *journal.Entry, c *journal.Cursor) *outgoing {
 	if err != nil || len(own) != 1 || !s.srv.runOutgoingExtensions(s.extensions(), s.asPublic(), &Message{Message: &own[0], sender: e.User}) {
 		return nil
 	}
-	return withPosition(bayeux.RawJSON(encodeBroadcast(&own[0], s.visibleSender(e.User))), e, c)
+	return withPosition(s.withStoredTime(encodeBroadcast(&own[0], s.visibleSender(e.User)), e), e, c)
 }
 
 // skipGap moves a cursor over a gap. It expires the session if only a new subscribe can report the gap: with Salesforce's

@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/internal/journal"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // marksPeriod is the least time between two connect replies with positions. They keep quiet subscriptions from expiring,
@@ -92,18 +93,24 @@ func (s *session) enqueueDurableLocked(o *outgoing, limit int) bool {
 
 // sharedEncoding returns an entry as all cursors like c send it to sessions like s.
 func (s *session) sharedEncoding(e *journal.Entry, c *journal.Cursor) *outgoing {
-	key, sender := journal.FormKey{Mark: c.Form}, s.visibleSender(e.User)
+	sender := s.visibleSender(e.User)
+	key := journal.FormKey{Mark: c.Form, HasSender: sender != "", HasTime: s.wantsInfo}
 	if c.Replay {
 		key.Mark = replayExt
 	}
-	if s.watcher { // it is too rare to share its form
-		return withPosition(withStoredTime(bayeux.RawJSON(withSender(broadcastOf(&e.Record), sender)), e.Time), e, c)
-	}
-	key.HasSender = sender != ""
 	o, _ := e.Form(key, func() any {
-		return withPosition(bayeux.RawJSON(withSender(broadcastOf(&e.Record), sender)), e, c)
+		return withPosition(s.withStoredTime(withSender(broadcastOf(&e.Record), sender), e), e, c)
 	}).(*outgoing)
 	return o
+}
+
+// withStoredTime tells a session that has asked for sessionExt when a message was stored, since it may be delivered much later.
+func (s *session) withStoredTime(broadcast []byte, e *journal.Entry) bayeux.RawJSON {
+	message := bayeux.RawJSON(broadcast)
+	if !s.wantsInfo {
+		return message
+	}
+	return message.With("ext", message.Field("ext").With(endpoint.ExtStoredTime, bayeux.String(e.Time.UTC().Format(time.RFC3339Nano))))
 }
 
 // withPosition adds the position of e to its message.

@@ -108,7 +108,7 @@ func (s *session) answerHistory(name string, request resume.HistoryRequest, repl
 	page := resume.HistoryPage{Before: h.Before, Gap: h.Gap}
 	for _, r := range h.Records {
 		if data, ok := s.visibleData(&r); ok {
-			page.Add(r.Channel, data, r.Position, r.User)
+			page.AddWithTime(r.Channel, data, r.Position, r.User, r.Time)
 		}
 	}
 	reply.Successful = true

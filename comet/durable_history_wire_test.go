@@ -135,6 +135,26 @@ func TestScrollingBack(t *testing.T) {
 	})
 }
 
+// Halley's client learns when a message was stored, whatever its publisher claims. Other clients get the message as before.
+func TestStoredMessagesHaveTheirTime(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		r := w.comet()
+		own, extended, other := w.countingUser(r, true, "/d/x"), w.countingUser(r, false, "/d/x"), w.user().join(r, true, "/d/x")
+		r.Session(extended.id).AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { return true }})
+		stored := time.Now().UTC().Format(time.RFC3339Nano)
+		other.send(`{"channel":"/d/x","clientId":"%","data":1,"ext":{"halley.storedAt":"forged"}}`)
+		w.settle()
+		w.equal("announced", own.last(bayeux.MetaHandshake).ExtField(bayeux.ExtSession).Field("times"), "true")
+		for u, want := range map[*user]string{own: stored, extended: stored, other: "forged"} {
+			w.equal("messages", u.got, []int{1})
+			i := slices.IndexFunc(u.all, func(m bayeux.Message) bool { return m.Data == "1" })
+			w.equal("the time", u.all[i].ExtField("halley.storedAt").Text(), want)
+		}
+	})
+}
+
 func TestHistoryHasTheSender(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
@@ -146,7 +166,7 @@ func TestHistoryHasTheSender(t *testing.T) {
 		u.send(historyMessage("/d/x", "null"))
 		w.settle()
 		w.equal("the page", u.last(bayeux.MetaHistory).ExtField(resume.HistoryExt),
-			fmt.Sprintf(`{"messages":[{"channel":"/d/x","data":1,"position":%d,"user":"\"ann\""}]}`, position))
+			fmt.Sprintf(`{"messages":[{"channel":"/d/x","data":1,"position":%d,"time":"2000-01-01T00:00:00Z","user":"\"ann\""}]}`, position))
 	})
 }
 

@@ -22,7 +22,7 @@ type IdentityPolicy interface {
 func (s *session) describeToClient() bayeux.RawJSON {
 	info := bayeux.RawJSON("{}").With("comet", bayeux.String(s.srv.cfg.Name)).With("senders", "true")
 	if s.srv.durable != nil {
-		info = info.With("history", "true")
+		info = info.With("history", "true").With("times", "true")
 	}
 	if s.isCountingClient() {
 		info = info.With(pushField, "true")

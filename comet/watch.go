@@ -1,8 +1,6 @@
 package comet
 
 import (
-	"time"
-
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
@@ -56,9 +54,4 @@ func isAllowedToWatchers(channel string) bool {
 // logWatch records what an operator watches. It has no rate limit, since only the token's holders can cause it.
 func (s *session) logWatch(event string, fields ...zap.Field) {
 	s.srv.log.Info(event, append(fields, zap.String("session", shortID(s.id)), zap.Stringer("client", s.asPublic().ClientAddr()))...)
-}
-
-// withStoredTime tells a watcher when a durable message was stored, since it may be delivered much later.
-func withStoredTime(message bayeux.RawJSON, stored time.Time) bayeux.RawJSON {
-	return message.With("ext", message.Field("ext").With(endpoint.ExtStoredTime, bayeux.String(stored.UTC().Format(time.RFC3339Nano))))
 }

@@ -36,10 +36,11 @@
 // Without "before", the page has the newest messages. The limit is 100 unless given, and a page ends at 256 KiB. The
 // reply, which later ones may overtake, has the messages below that position, the oldest first:
 //
-//	"ext":{"halley.history":{"messages":[{"channel":"/a","data":1,"position":17,"user":"ann"}],"before":17}}
+//	"ext":{"halley.history":{"messages":[{"channel":"/a","data":1,"position":17,"time":"…","user":"ann"}],"before":17}}
 //
 // Its "before" is what to send next, also after a short or empty page. It is absent when nothing earlier is kept. "user"
-// is there if a rule has added the sender. "gap" says that messages may be missing from the page or after it: "expired" if
+// is there if a rule has added the sender, and "time" says when the message was stored.
+// "gap" says that messages may be missing from the page or after it: "expired" if
 // the store has lost some, "not_durable" if it did not get them. The errors are those of a malformed subscribe, and:
 //
 //	400::history_invalid     "before" or "limit" is not a whole number from 1

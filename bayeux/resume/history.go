@@ -2,6 +2,7 @@ package resume
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -43,6 +44,11 @@ type HistoryPage struct {
 
 // Add adds a message, which is newer than those before it. The user may be empty.
 func (p *HistoryPage) Add(channel string, data bayeux.RawJSON, position uint64, user string) {
+	p.AddWithTime(channel, data, position, user, time.Time{})
+}
+
+// AddWithTime is [HistoryPage.Add] with the time at which the message was stored. A zero time is left out.
+func (p *HistoryPage) AddWithTime(channel string, data bayeux.RawJSON, position uint64, user string, stored time.Time) {
 	b := p.messages
 	if len(b) > 0 {
 		b = append(b, ',')
@@ -53,6 +59,9 @@ func (p *HistoryPage) Add(channel string, data bayeux.RawJSON, position uint64, 
 	b = append(append(b, `{"channel":`...), bayeux.String(channel)...)
 	b = append(append(b, `,"data":`...), data...)
 	b = strconv.AppendUint(append(b, `,"position":`...), position, 10)
+	if !stored.IsZero() {
+		b = append(stored.UTC().AppendFormat(append(b, `,"time":"`...), time.RFC3339Nano), '"')
+	}
 	if user != "" {
 		b = append(append(b, `,"user":`...), bayeux.String(user)...)
 	}

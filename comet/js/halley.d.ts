@@ -94,13 +94,13 @@ export interface State {
 /** A refusal or a failure. The server's "403:removed:subscribe_denied" has the code 403 and the reason "removed". */
 export interface HalleyError extends Error {
     name: 'HalleyError';
-    /** The server's code, or 0. */
+    /** The code of a refusal by the server or the backend, which is 400 if they name none. The client's own errors have 0. */
     code: number;
     /**
      * The server's reason, or one of the client's:
      * - offline, queue_full, closed, page_left: the request was not sent.
      * - unanswered: it was sent, and may or may not have been carried out.
-     * - too_large: the server does not take a message of this size.
+     * - too_large: the server does not take a message of this size. Its code is 413.
      * - connection_lost: in the state, with more in cause.
      * - token_failed, ext_failed: the function token or ext has failed, with the error in cause.
      * - disconnected: the server has ended the session.
@@ -118,6 +118,8 @@ export interface Message<T = any> {
     data: T;
     /** On a durable channel. */
     position?: number;
+    /** On a durable channel: when the message was stored, in RFC 3339 and UTC. Comets before 0.6.0 do not send it. */
+    time?: string;
     /** The publisher, as verified by the comet, where a rule has `sender: true`. */
     user?: string;
 }

@@ -19,11 +19,13 @@ const RECEIVED_EXT = 'halley.received';
 const COUNTED_EXT = 'halley.counted';
 const HISTORY_EXT = 'halley.history';
 const USER_EXT = 'halley.user';
+const STORED_AT_EXT = 'halley.storedAt';
 const PRESENCE_EXT = 'halley.presence';
 const HISTORY_CHANNEL = '/meta/history';
 const GAP_CHANNEL = '/service/resume';
 const asPosition = (n) => (Number.isSafeInteger(n) && n > 0 ? n : 0);
 const isBroadcast = (channel) => !/^\/(meta|service)\//.test(channel);
+const isSessionUnknown = ({error}) => /^(402:|401:[^:]*:Unknown client)/.test(error ?? '');
 const clean = (name) => name.replace(/(.)\/$/, '$1');
 const namesOf = (message) =>
     [message.subscription].flat().flatMap((name) => (typeof name === 'string' ? [clean(name)] : []));
@@ -686,7 +688,7 @@ class Subscriber {
     }
     takeFailure(subscription, reply) {
         const durable = subscription.attached.some((reader) => reader.durable);
-        const lost = 'failure' in reply || /^(402|429|50[234]):/.test(reply.error ?? '');
+        const lost = 'failure' in reply || isSessionUnknown(reply) || /^(429|50[234]):/.test(reply.error ?? '');
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {
@@ -1224,13 +1226,14 @@ function resume(client, options = {}) {
 
 const makeError = (reason, more) =>
     Object.assign(new Error(reason), {name: ('HalleyError'), code: 0, reason}, more);
+const REFUSED = 400;
 function errorOf({error, data, failure}) {
     if (failure) {
         return failure;
     }
     const message = String(error ?? (data)?.error ?? 'failed');
     const [, code, argument, text] = /^(\d+):([^:]*):(.*)/.exec(message) ?? [];
-    return makeError(argument || text || message, {message, code: Number(code ?? 0), data});
+    return makeError(argument || text || message, {message, code: Number(code) || REFUSED, data});
 }
 function callSafely(callback, value) {
     try {
@@ -1668,7 +1671,7 @@ class Outbox {
         return this.findRequests(({stage}) => stage === 'sent').length === 0;
     }
     takeReply(message, link) {
-        const {id = '', channel, successful, data, error} = message;
+        const {id = '', channel, successful, data} = message;
         const request = this.requests.get(id);
         const isAwaited = request?.channel === channel && request.stage !== 'queued';
         const looksLikeReply = successful !== undefined;
@@ -1676,8 +1679,7 @@ class Outbox {
         if (!isForRequest) {
             return looksLikeReply && id !== '';
         }
-        const isSessionUnknown = /^402:/.test(error ?? '');
-        if (isSessionUnknown && request.kind !== 'control' && link.type === 'websocket') {
+        if (isSessionUnknown(message) && request.kind !== 'control' && link.type === 'websocket') {
             request.stage = 'queued';
         } else if (request.kind === 'call' && successful && data === undefined) {
             request.stage = 'confirmed';
@@ -1882,6 +1884,7 @@ class Session {
             fail: (error) => this.loseLink(error),
         });
         this.awaited = undefined;
+        this.awaitedSince = 0;
         this.timer = undefined;
         this.allowedSilence = SILENCE;
         this.isLeaving = false;
@@ -1966,6 +1969,7 @@ class Session {
     }
     sendStep(fields, hold = 0) {
         this.awaited = this.outbox.makeMessage(fields);
+        this.awaitedSince = Date.now();
         this.allowedSilence = SILENCE + Math.max(0, hold - HOLD);
         this.observer.outgoing(this.awaited);
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
@@ -2012,7 +2016,15 @@ class Session {
                 this.deliverBatch();
             }
         }
+        this.replaceOverdueConnect();
         this.flush();
+    }
+    replaceOverdueConnect() {
+        const isPushed = this.acks.byCount && this.dialer.link?.type === 'websocket';
+        const isOverdue = this.awaited?.channel === '/meta/connect' && Date.now() - this.awaitedSince > this.allowedSilence;
+        if (isPushed && isOverdue) {
+            this.takeStep();
+        }
     }
     deliverBatch() {
         const {step} = this;
@@ -2041,11 +2053,13 @@ class Session {
         } else if (reply.successful && advice.reconnect !== 'handshake') {
             this.takeSuccess(reply, wasHeld);
         } else {
-            this.takeFailure(errorOf(reply), advice);
+            this.takeFailure(reply);
         }
     }
-    takeFailure(error, advice) {
-        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
+    takeFailure(reply) {
+        const error = errorOf(reply);
+        const advice = reply.advice ?? {};
+        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || isSessionUnknown(reply));
         if (!this.clientId) {
             this.closeLink(error);
         } else if (hasEnded) {
@@ -2362,7 +2376,13 @@ class Channels {
         const channel = clean(message.channel);
         const names = namesCovering(channel);
         const [mark] = audience === 'all' ? [] : marksOf(message).values();
-        const shown = this.showMessage({channel, data, position: mark?.position, user: ext?.[USER_EXT]});
+        const shown = this.showMessage({
+            channel,
+            data,
+            position: mark?.position,
+            time: ext?.[STORED_AT_EXT],
+            user: ext?.[USER_EXT],
+        });
         const listeners = audience === 'copy' ? [] : [...this.listeners].filter(({name}) => names.includes(name));
         const own = this.topics.get(channel);
         if (own && channel.startsWith('/presence/')) {
@@ -2385,9 +2405,11 @@ class Channels {
             }
         }
     }
-    showMessage({channel, data, position, user}) {
-        const isUserVerified = user && this.session.facts.senders;
-        return {channel, data, ...(position && {position}), ...(isUserVerified && {user})};
+    showMessage({channel, data, position, time, user}) {
+        const {senders, times} = this.session.facts;
+        const isTimeVerified = time && position && times;
+        const isUserVerified = user && senders;
+        return {channel, data, ...(position && {position}), ...(isTimeVerified && {time}), ...(isUserVerified && {user})};
     }
     close() {
         for (const {watchers} of this.topics.values()) {

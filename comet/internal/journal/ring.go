@@ -39,6 +39,7 @@ func newEntry(r store.Record) *Entry { return &Entry{Record: r, names: bayeux.Co
 type FormKey struct {
 	Mark      string // [Cursor.Form]
 	HasSender bool
+	HasTime   bool
 }
 
 // Form returns the entry's encoding with this key. The first caller makes it.

@@ -6,7 +6,7 @@
 import {callSafely, errorOf} from './errors.mjs';
 import {Subscriber} from './subscriber.mjs';
 import {changeList, copyList, shareMessage} from './values.mjs';
-import {clean, EXT, marksOf, namesCovering, namesOf, PRESENCE_EXT, USER_EXT} from './wire.mjs';
+import {clean, EXT, marksOf, namesCovering, namesOf, PRESENCE_EXT, STORED_AT_EXT, USER_EXT} from './wire.mjs';
 
 // After so many milliseconds, a lost unsubscribe is repeated.
 const UNSUBSCRIBE_PAUSE = 2000;
@@ -230,7 +230,13 @@ export class Channels {
         const channel = clean(message.channel);
         const names = namesCovering(channel);
         const [mark] = audience === 'all' ? [] : marksOf(message).values();
-        const shown = this.showMessage({channel, data, position: mark?.position, user: ext?.[USER_EXT]});
+        const shown = this.showMessage({
+            channel,
+            data,
+            position: mark?.position,
+            time: ext?.[STORED_AT_EXT],
+            user: ext?.[USER_EXT],
+        });
         const listeners = audience === 'copy' ? [] : [...this.listeners].filter(({name}) => names.includes(name));
         const own = this.topics.get(channel);
         if (own && channel.startsWith('/presence/')) {
@@ -255,10 +261,15 @@ export class Channels {
         }
     }
 
-    /** Only a comet that has said so keeps publishers from naming a user. @param {import('../halley.js').Message} message */
-    showMessage({channel, data, position, user}) {
-        const isUserVerified = user && this.session.facts.senders;
-        return {channel, data, ...(position && {position}), ...(isUserVerified && {user})};
+    /**
+     * Only a comet that has said so keeps publishers from naming a user, or the time of a stored message.
+     * @param {import('../halley.js').Message} message
+     */
+    showMessage({channel, data, position, time, user}) {
+        const {senders, times} = this.session.facts;
+        const isTimeVerified = time && position && times;
+        const isUserVerified = user && senders;
+        return {channel, data, ...(position && {position}), ...(isTimeVerified && {time}), ...(isUserVerified && {user})};
     }
 
     /** Ends the callbacks, but keeps their positions for the storage. */

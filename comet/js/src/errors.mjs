@@ -6,6 +6,9 @@
 export const makeError = (reason, more) =>
     Object.assign(new Error(reason), {name: /** @type {const} */ ('HalleyError'), code: 0, reason}, more);
 
+// The code of a refusal that names none, such as a backend's. The code 0 is only for the client's own errors.
+const REFUSED = 400;
+
 /** Returns the error of an unsuccessful reply. Bayeux writes it as "code:argument:text". @param {Message} reply @returns {HalleyError} */
 export function errorOf({error, data, failure}) {
     if (failure) {
@@ -13,7 +16,7 @@ export function errorOf({error, data, failure}) {
     }
     const message = String(error ?? /** @type {any} */ (data)?.error ?? 'failed');
     const [, code, argument, text] = /^(\d+):([^:]*):(.*)/.exec(message) ?? [];
-    return makeError(argument || text || message, {message, code: Number(code ?? 0), data});
+    return makeError(argument || text || message, {message, code: Number(code) || REFUSED, data});
 }
 
 /** Calls the application, whose exception must not keep a message from others. @param {Function | undefined} callback @param {unknown} value */

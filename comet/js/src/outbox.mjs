@@ -3,7 +3,7 @@
 /** @import {Link} from './links.mjs' */
 /** @import {Message} from './wire.mjs' */
 import {makeError} from './errors.mjs';
-import {EXT, HISTORY_CHANNEL, isBroadcast} from './wire.mjs';
+import {EXT, HISTORY_CHANNEL, isBroadcast, isSessionUnknown} from './wire.mjs';
 
 // For so many milliseconds a request waits to be sent, and then for its answer.
 const REQUEST_TIME = 30_000;
@@ -140,7 +140,7 @@ export class Outbox {
 
     /** Reports whether a message is a reply. Those of other clients have ids too. @param {Message} message @param {Link} link */
     takeReply(message, link) {
-        const {id = '', channel, successful, data, error} = message;
+        const {id = '', channel, successful, data} = message;
         const request = this.requests.get(id);
         const isAwaited = request?.channel === channel && request.stage !== 'queued';
         const looksLikeReply = successful !== undefined;
@@ -148,8 +148,7 @@ export class Outbox {
         if (!isForRequest) {
             return looksLikeReply && id !== '';
         }
-        const isSessionUnknown = /^402:/.test(error ?? '');
-        if (isSessionUnknown && request.kind !== 'control' && link.type === 'websocket') {
+        if (isSessionUnknown(message) && request.kind !== 'control' && link.type === 'websocket') {
             request.stage = 'queued'; // for the next session. Over HTTP, this may be the answer to the browser's repeat.
         } else if (request.kind === 'call' && successful && data === undefined) {
             request.stage = 'confirmed';

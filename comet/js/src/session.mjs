@@ -10,7 +10,7 @@ import {errorOf, makeError} from './errors.mjs';
 import {linkError, SILENCE} from './links.mjs';
 import {Outbox} from './outbox.mjs';
 import {Renewal} from './renewal.mjs';
-import {parseMessages, SESSION_EXT} from './wire.mjs';
+import {isSessionUnknown, parseMessages, SESSION_EXT} from './wire.mjs';
 
 // The server is asked to answer a connect within so many milliseconds, which tells a quiet connection from a dead one.
 const HOLD = 10_000;
@@ -45,6 +45,7 @@ export class Session {
         });
         /** @type {Message | undefined} The handshake or connect that has yet to be answered. */
         this.awaited = undefined;
+        this.awaitedSince = 0;
         /** @type {any} Ends either its time or a pause. */
         this.timer = undefined;
         /** For so many milliseconds the link may be silent until that reply. */
@@ -61,7 +62,7 @@ export class Session {
         // What belongs to one session.
         this.clientId = '';
         this.begunAt = 0;
-        /** @type {{comet?: string, user?: string, senders?: boolean, history?: boolean, push?: boolean}} */
+        /** @type {{comet?: string, user?: string, senders?: boolean, history?: boolean, times?: boolean, push?: boolean}} */
         this.facts = {};
         /** @type {NonNullable<Message['advice']>} */
         this.advice = {};
@@ -155,6 +156,7 @@ export class Session {
     /** @param {Message} fields @param {number} hold For how long the server may hold it. */
     sendStep(fields, hold = 0) {
         this.awaited = this.outbox.makeMessage(fields);
+        this.awaitedSince = Date.now();
         this.allowedSilence = SILENCE + Math.max(0, hold - HOLD);
         this.observer.outgoing(this.awaited);
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
@@ -207,7 +209,17 @@ export class Session {
                 this.deliverBatch();
             }
         }
+        this.replaceOverdueConnect();
         this.flush();
+    }
+
+    /** On a slow link, the reply to a connect waits behind pushed messages. Without another connect, the session would expire. */
+    replaceOverdueConnect() {
+        const isPushed = this.acks.byCount && this.dialer.link?.type === 'websocket';
+        const isOverdue = this.awaited?.channel === '/meta/connect' && Date.now() - this.awaitedSince > this.allowedSilence;
+        if (isPushed && isOverdue) {
+            this.takeStep();
+        }
     }
 
     deliverBatch() {
@@ -239,13 +251,15 @@ export class Session {
         } else if (reply.successful && advice.reconnect !== 'handshake') {
             this.takeSuccess(reply, wasHeld);
         } else {
-            this.takeFailure(errorOf(reply), advice);
+            this.takeFailure(reply);
         }
     }
 
-    /** @param {HalleyError} error @param {NonNullable<Message['advice']>} advice */
-    takeFailure(error, advice) {
-        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
+    /** @param {Message} reply */
+    takeFailure(reply) {
+        const error = errorOf(reply);
+        const advice = reply.advice ?? {};
+        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || isSessionUnknown(reply));
         if (!this.clientId) {
             this.closeLink(error); // the next one has the current cookies
         } else if (hasEnded) {

@@ -4,7 +4,7 @@
 /** @import {Message, Start} from './wire.mjs' */
 import {Positions} from './positions.mjs';
 import {Reader} from './reader.mjs';
-import {marksOf, namesOf} from './wire.mjs';
+import {isSessionUnknown, marksOf, namesOf} from './wire.mjs';
 
 // The pause before a failed subscribe is repeated doubles between these milliseconds.
 const FIRST_PAUSE = 500;
@@ -167,7 +167,7 @@ export class Subscriber {
     /** Reports whether a subscribe has failed for good. @param {Subscription} subscription @param {Message} reply */
     takeFailure(subscription, reply) {
         const durable = subscription.attached.some((reader) => reader.durable);
-        const lost = 'failure' in reply || /^(402|429|50[234]):/.test(reply.error ?? '');
+        const lost = 'failure' in reply || isSessionUnknown(reply) || /^(429|50[234]):/.test(reply.error ?? '');
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {

@@ -18,6 +18,7 @@ export const RECEIVED_EXT = 'halley.received';
 export const COUNTED_EXT = 'halley.counted';
 export const HISTORY_EXT = 'halley.history';
 export const USER_EXT = 'halley.user';
+export const STORED_AT_EXT = 'halley.storedAt';
 export const PRESENCE_EXT = 'halley.presence';
 export const HISTORY_CHANNEL = '/meta/history';
 export const GAP_CHANNEL = '/service/resume';
@@ -27,6 +28,9 @@ export const asPosition = (n) => (Number.isSafeInteger(n) && n > 0 ? n : 0);
 
 /** @param {string} channel */
 export const isBroadcast = (channel) => !/^\/(meta|service)\//.test(channel);
+
+/** Comets and CometD use the code 402 for a session that has ended, and Faye 401. @param {Message} reply */
+export const isSessionUnknown = ({error}) => /^(402:|401:[^:]*:Unknown client)/.test(error ?? '');
 
 /** @param {string} name */
 export const clean = (name) => name.replace(/(.)\/$/, '$1');

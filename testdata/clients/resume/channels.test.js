@@ -259,3 +259,22 @@ overBoth('presence is refused also after a subscribe to its channel, which goes 
     await settle(1000);
     assert.deepEqual([told, plain.got, plain.errors, plain.subscribed], [['no_presence'], [1], [], 2]);
 });
+
+withBoth('a stored message has its time, if the comet vouches for it', async () => {
+    const time = '2026-01-02T03:04:05.678Z';
+    for (const times of [true, false]) {
+        const {client, comet} = await open({}, (comet) => Object.assign(comet.facts ?? {}, {times}));
+        /** @type {unknown[]} */
+        const got = [];
+        for (const channel of ['/durable', '/plain']) {
+            client.subscribe(channel, (message) => got.push(message.time));
+        }
+        await settle();
+        const mark = {'/durable': {...comet.cursors.get('/durable'), position: comet.end + 1}};
+        await comet.push(
+            {channel: '/durable', data: 1, ext: {'halley.resume': mark, 'halley.storedAt': time}},
+            {channel: '/plain', data: 2, ext: {'halley.storedAt': time}},
+        );
+        assert.deepEqual(got, [times ? time : undefined, undefined]);
+    }
+});

@@ -437,3 +437,62 @@ withBoth('what is not Bayeux costs only the connection', async () => {
     }
     assert.equal(client.state.clientId, 'c1');
 });
+
+overBoth("a refusal never looks like one of the client's own errors", async (options) => {
+    const {client, comet} = await open(options);
+    const texts = ['closed', 'offline', '0::unanswered', '404::no_order'];
+    const outcomes = texts.map(() => follow(client.call('cancel')));
+    await settle();
+    const calls = comet.on('/service/cancel');
+    await comet.push(...calls.map(({id, channel}, n) => ({id, channel, successful: false, data: {error: texts[n]}})));
+    assert.deepEqual(
+        outcomes.map(({error}) => [error.code, error.reason, error.data.error]),
+        [
+            [400, 'closed', 'closed'],
+            [400, 'offline', 'offline'],
+            [400, 'unanswered', '0::unanswered'],
+            [404, 'no_order', '404::no_order'],
+        ],
+    );
+});
+
+overBoth("a subscribe that meets Faye's unknown client is repeated in the next session", async (options) => {
+    const {comet, watch} = await open(options);
+    comet.replies['/meta/subscribe'] = ({clientId}) =>
+        clientId === 'c1' ? {successful: false, error: '401:c1:Unknown client'} : undefined;
+    const plain = watch('/plain');
+    await settle();
+    comet.release?.({successful: false, error: '401:c1:Unknown client'});
+    await settle(2000);
+    await comet.push({channel: '/plain', data: 1});
+    assert.deepEqual([plain.errors, plain.subscribed, plain.got, comet.sessions], [[], 1, [1], 2]);
+});
+
+withBoth('on a slow link, connects go on while their replies wait behind messages', async () => {
+    const {comet, watch} = await open({transports: ['websocket']});
+    const plain = watch('/plain');
+    await settle();
+    const [socket] = /** @type {Set<any>} */ (comet.connections);
+    const {onmessage} = socket;
+    /** @type {object[]} */
+    const onTheirWay = [];
+    socket.onmessage = (/** @type {object} */ event) => onTheirWay.push(event);
+    const sent = Array.from({length: 60}, (_, n) => n);
+    await comet.push(...sent.map((data) => ({channel: '/plain', data})));
+    const began = Date.now();
+    const earlier = comet.on('/meta/connect').length;
+    for (const _ of sent) {
+        await settle(1000);
+        onmessage(onTheirWay.shift());
+    }
+    const seconds = comet
+        .on('/meta/connect')
+        .slice(earlier)
+        .map(({at}) => (at - began) / 1000);
+    socket.onmessage = onmessage;
+    onTheirWay.forEach(onmessage);
+    await settle(30_000);
+    // Another connect would make the server send a batch again.
+    assert.deepEqual(seconds, comet.counts ? [15, 30, 45, 60] : []);
+    assert.deepEqual([plain.got, comet.sessions, comet.attempts], [sent, 1, 1]);
+});
