@@ -1,4 +1,4 @@
-// Package units parses durations and sizes, so that they are written alike in settings and in channel rules.
+// Package units parses and formats durations and sizes, so that they are written alike in settings and in channel rules.
 //
 // The package has no state and starts nothing.
 package units
@@ -19,11 +19,16 @@ func ParseDuration(text string) (time.Duration, error) {
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= -most && ms <= most {
 		return time.Duration(ms) * time.Millisecond, nil
 	}
-	d, err := time.ParseDuration(daysToHours(text))
+	d, err := ParseDurationWithUnit(text)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a duration like 20s or 1m30s, or a number of milliseconds", text)
+		return 0, fmt.Errorf("%q is not a duration like 20s, 1m30s or 30d", text)
 	}
 	return d, nil
+}
+
+// ParseDurationWithUnit is [ParseDuration] without bare numbers, except for 0.
+func ParseDurationWithUnit(text string) (time.Duration, error) {
+	return time.ParseDuration(daysToHours(text))
 }
 
 // decimal matches a number without an exponent.

@@ -31,6 +31,7 @@ type client struct {
 	audit        *clientAudit  // nil unless it resumes
 
 	login         loginState
+	hasHeard      bool // an arrival has received a message of its room
 	denied        bool // it was turned away before it had been connected
 	subscribed    bool // in this session
 	everConnected bool // it has been connected once

@@ -20,6 +20,10 @@ func (c *client) Received(text []byte) {
 	c.connectSentAt = 0
 	if !c.isArrival {
 		c.run.countDeliveries(c, text)
+		return
+	}
+	for m, rest, found := c.run.marks.Next(text); found && !c.hasHeard; m, rest, found = c.run.marks.Next(rest) {
+		c.hasHeard = c.room.Has(m)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/units"
 )
 
 // Expectation is a condition on the results of the whole run: `back.p99<500ms`, `doubled=0`, `missed<0.1%`.
@@ -92,7 +93,7 @@ func ParseExpectation(text string) (Expectation, error) {
 	switch number := strings.TrimSpace(e.text[end:]); {
 	case v.unit == unitTime:
 		var d time.Duration
-		if d, err = time.ParseDuration(strings.ReplaceAll(number, " ", "")); err != nil {
+		if d, err = units.ParseDurationWithUnit(strings.ReplaceAll(number, " ", "")); err != nil {
 			return e, fmt.Errorf("%q: %q is not a time like 500ms", text, number)
 		}
 		e.limit = toMillis(d)
@@ -111,13 +112,17 @@ func ParseExpectation(text string) (Expectation, error) {
 func (e Expectation) String() string { return e.text }
 
 // Verdict returns all reasons for which the run has failed, or nil if it has passed. A run without any delivery has tested
-// nothing. Expectations also imply that deliveries resume, since a dead service would meet most of them.
+// nothing. Expectations also imply that deliveries resume, since a dead service would meet most of them, and
+// that the run was complete.
 func (r *Report) Verdict(all []Expectation) error {
-	var outage error
+	var outage, incomplete error
+	if r.Interrupted && len(all) > 0 {
+		incomplete = errors.New("the run was interrupted, so it cannot meet its expectations")
+	}
 	if r.Total.Delivered == 0 || len(all) > 0 {
 		outage = r.outage()
 	}
-	return errors.Join(outage, r.Failed(), r.Broken(), r.Check(all))
+	return errors.Join(incomplete, outage, r.Failed(), r.Broken(), r.Check(all))
 }
 
 // outage returns an error if the service was not delivering when the run ended.

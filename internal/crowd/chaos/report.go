@@ -109,9 +109,10 @@ type Outcome struct {
 
 // Arrivals is what became of the new clients that came during a part of the run.
 type Arrivals struct {
-	Count   int `json:"count"`
-	Failed  int `json:"failed"`  // never got in
-	Retried int `json:"retried"` // got in, but not at the first attempt
+	Count    int `json:"count"`
+	Failed   int `json:"failed"`   // never got in, or are unserved
+	Unserved int `json:"unserved"` // got in, but received none of the messages that others received
+	Retried  int `json:"retried"`  // got in, but not at the first attempt
 	// Wait is how long it took those that got in to log in, subscribe and connect.
 	Wait Times `json:"wait"`
 }

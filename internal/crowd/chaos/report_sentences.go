@@ -38,6 +38,9 @@ func (a *Arrivals) describe() []string {
 	if a.Retried > 0 {
 		text += fmt.Sprintf("; %s had to retry", formatNumber(a.Retried))
 	}
+	if a.Unserved > 0 {
+		text += fmt.Sprintf("; %s received no message", formatNumber(a.Unserved))
+	}
 	return []string{text + "."}
 }
 
@@ -124,7 +127,7 @@ func (d *Deliveries) describeMissed(when string) string {
 	return "no message was missed"
 }
 
-// headline sums up the run in one sentence, without its full stop.
+// headline sums up the run, without a last full stop.
 func (r *Report) headline() string {
 	if err := r.outage(); err != nil {
 		return strings.ToUpper(err.Error()[:1]) + err.Error()[1:]
@@ -133,10 +136,25 @@ func (r *Report) headline() string {
 	if r.Total.Away > 0 {
 		parts = append(parts, fmt.Sprintf("%s of %s did not come back", formatNumber(r.Total.Away), countNoun(r.Connected, "client")))
 	}
-	if a := r.Total.Arrivals; a.Failed > 0 {
-		parts = append(parts, fmt.Sprintf("%s of %s did not get in", formatNumber(a.Failed), countNoun(a.Count, "new client")))
+	a := r.Total.Arrivals
+	if shutOut := a.Failed - a.Unserved; shutOut > 0 {
+		parts = append(parts, fmt.Sprintf("%s of %s did not get in", formatNumber(shutOut), countNoun(a.Count, "new client")))
 	}
-	return strings.Join(parts, ", ") + ", and " + r.Total.describeMissed("")
+	if a.Unserved > 0 {
+		parts = append(parts, fmt.Sprintf("%s of %s received no message", formatNumber(a.Unserved), countNoun(a.Count, "new client")))
+	}
+	return r.unnoticedFaultsNotice() + strings.Join(parts, ", ") + ", and " + r.Total.describeMissed("")
+}
+
+// unnoticedFaultsNotice returns the sentence with which a report begins if none of its faults affected a client.
+func (r *Report) unnoticedFaultsNotice() string {
+	switch wasNoticed := func(f Fault) bool { return !r.isUnaffected(&f.Outcome) }; {
+	case len(r.Faults) == 0 || slices.ContainsFunc(r.Faults, wasNoticed):
+		return ""
+	case len(r.Faults) == 1:
+		return "No client was affected by the fault. "
+	}
+	return "No client was affected by any fault. "
 }
 
 // unnoticedFaultHint returns a hint if a fault affected no client. That looks like a perfect failover, but may mean

@@ -94,3 +94,13 @@ func (r *room) firstMissed(from int64, before time.Duration) (time.Duration, boo
 	}
 	return 0, false
 }
+
+// countReceivedBetween returns how many of the messages published between two times have reached a client.
+func (r *room) countReceivedBetween(from, until time.Duration) (n int) {
+	for seq := r.Published.Load() - 1; seq >= 0 && r.sentAt(seq) >= from; seq-- {
+		if r.sentAt(seq) <= until && r.fates[seq].Load()&fateReceived != 0 {
+			n++
+		}
+	}
+	return n
+}

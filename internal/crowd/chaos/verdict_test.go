@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -109,7 +110,9 @@ func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
 		atStart bool
 		want    string
 	}{
-		"healthy":                   {fault: func(*service) {}, want: "<nil>"},
+		"healthy":                   {fault: (*service).expireSessions, want: "<nil>"},
+		"not broken at all":         {fault: func(*service) {}, want: "but hit is 0"},
+		"deaf for new clients":      {fault: (*service).deafenNewSessions, want: "but arrivals.failed is"},
 		"frozen":                    {fault: (*service).Freeze, want: "deliveries to 4 of 4 clients had not resumed"},
 		"frozen for a while":        {fault: func(s *service) { s.Freeze(); time.Sleep(5 * time.Second); s.Heal() }, want: "but silence is"},
 		"refusing subscribes":       {fault: func(s *service) { s.filter(bayeux.MetaSubscribe, never) }, atStart: true, want: crowd.ChannelAdvice},
@@ -208,6 +211,119 @@ func TestArrivalsAreCountedApart(t *testing.T) {
 		time.Sleep(time.Second)
 		if n := s.server.Sessions(); n != 0 {
 			s.Errorf("%d sessions are left, want none", n)
+		}
+	})
+}
+
+// deafenNewSessions makes the server deliver nothing to the sessions that begin from now on.
+func (s *service) deafenNewSessions() {
+	s.server.AddSessionListener(comet.SessionListener{Added: func(session *comet.Session, _ *comet.Message) {
+		session.AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { return false }})
+	}})
+}
+
+func TestArrivalsThatReceiveNothingFail(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		s.at(9750*time.Millisecond, s.deafenNewSessions)
+		r := s.mustRun()
+		// The last two arrivals come too late to be owed anything.
+		s.expect(r, "arrivals.failed=18, arrivals.retried=0, arrivals.max<50ms, missed=0")
+		var text strings.Builder
+		r.Write(&text)
+		for _, part := range []string{"18 of 40 new clients received no message", "20 of 20 new clients got in", "; 18 received no message."} {
+			if !strings.Contains(text.String(), part) {
+				s.Errorf("the report lacks %q:\n%s", part, &text)
+			}
+		}
+	})
+}
+
+// With few messages, arrivals wait long, and may lose their sessions meanwhile. That fails none, and prolongs no run.
+func TestArrivalsOfAQuietRunDoNotFail(t *testing.T) {
+	t.Parallel()
+	for _, rate := range []float64{0.02, 0.2, 1} {
+		t.Run(fmt.Sprint(rate, " messages a second"), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				s := newService(t, time.Millisecond)
+				s.cfg.Rate, s.cfg.Duration = rate, time.Minute
+				s.at(19900*time.Millisecond, s.expireSessions)
+				began := time.Now()
+				r := s.mustRun()
+				if err := r.Check(s.expectations("arrivals.failed=0, arrivals.retried=0, arrivals.max<50ms")); err != nil || r.Total.Arrivals.Count != 120 {
+					s.Errorf("of %d arrivals: %v", r.Total.Arrivals.Count, err)
+				}
+				if took := time.Since(began); took > s.cfg.Duration+3*s.cfg.Settle {
+					s.Errorf("the run took %v", took)
+				}
+			})
+		})
+	}
+}
+
+func (s *service) expireSessions() {
+	for _, session := range s.server.AllSessions() {
+		session.Expire()
+	}
+}
+
+// An arrival that loses its session before its first message comes back, and is judged by its new session.
+func TestArrivalIsJudgedAfterItHasReconnected(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		s.cfg.Arrivals = 0.1
+		var newest atomic.Pointer[comet.Session]
+		s.server.AddSessionListener(comet.SessionListener{Added: func(session *comet.Session, _ *comet.Message) { newest.Store(session) }})
+		s.at(5*time.Second, s.deafenNewSessions)
+		s.at(12*time.Second, func() { newest.Load().Expire() })
+		s.expect(s.mustRun(), "arrivals.failed=1, hit=0")
+	})
+}
+
+func TestInterruptedRunMeetsNoExpectation(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		ctx, interrupt := context.WithTimeout(seam.WithHost(t.Context(), s.tool), 10*time.Second)
+		defer interrupt()
+		r, err := Run(ctx, s.cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Verdict(nil); err != nil {
+			t.Errorf("without expectations: %v", err)
+		}
+		if got, want := r.Verdict(s.expectations("missed=0")), "the run was interrupted"; !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("got %v, want %q", got, want)
+		}
+	})
+}
+
+func TestReportBeginsWithFaultsThatNobodyNoticed(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		s.cfg.Duration = 6 * time.Second
+		for _, step := range []struct {
+			add  func()
+			want string
+		}{
+			{func() {}, "The longest silence was"},
+			{func() { s.at(time.Second, func() {}) }, "No client was affected by the fault. The longest"},
+			{func() { s.at(2*time.Second, func() {}) }, "No client was affected by any fault. The longest"},
+			{func() { s.at(3*time.Second, s.expireSessions) }, "The longest silence was"},
+		} {
+			step.add()
+			r := s.mustRun()
+			s.expect(r, "away=0")
+			var text strings.Builder
+			r.Write(&text)
+			if !strings.HasPrefix(text.String(), step.want) {
+				t.Errorf("with %d faults, the report does not begin with %q:\n%s", len(s.cfg.Plan), step.want, &text)
+			}
 		}
 	})
 }
