@@ -184,7 +184,7 @@ type Config struct {
 	// Limits has sizes and timeouts of requests.
 	Limits Limits
 
-	// Log receives the balancer's log. Default none.
+	// Log receives the balancer's log. Requests wait for it, so its output must not block. Default none.
 	Log *zap.Logger
 }
 

@@ -85,8 +85,8 @@
 //
 // The comet keeps a message until a connect has counted it. After a broken connection it waits for a connect, and resends
 // exactly what the count leaves out. It answers a held connect early to get a new count: when the unacknowledged messages
-// take a fifth of MaxQueue or a sixteenth of MaxQueueBytes, when all queues take a quarter of MaxTotalQueueBytes, when a
-// durable subscription needs the room to catch up, and in a drain.
+// take a fifth of MaxQueue (1,000 if that is 0) or a sixteenth of MaxQueueBytes, when all queues take a quarter of
+// MaxTotalQueueBytes, when a durable subscription needs the room to catch up, and in a drain.
 //
 // While the socket works, a full queue gives up its oldest written messages rather than the session. If the socket then
 // breaks before the client has read those, the session ends, as for any full queue.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/mailbox"
+	"github.com/halleycomet/halley/internal/units"
 )
 
 // How messages come into the mailbox of a session, and how answers and replies take them.
@@ -237,7 +238,7 @@ func parseLazy(text string) (name string, timeout time.Duration, err error) {
 		return "", 0, fmt.Errorf("%q is not a broadcast channel or pattern", name)
 	}
 	if given {
-		if timeout, err = time.ParseDuration(after); err != nil || timeout < time.Millisecond {
+		if timeout, err = units.ParseDurationWithUnit(after); err != nil || timeout < time.Millisecond {
 			return "", 0, fmt.Errorf("%q is not a time like 500ms", after)
 		}
 	}

@@ -76,12 +76,9 @@ func dialAddr(addr string) string {
 	return addr
 }
 
-// httpClient returns a client for the host of ctx.
-func httpClient(ctx context.Context) *http.Client {
-	if dial := seam.DialFunc(ctx); dial != nil {
-		return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	}
-	return http.DefaultClient
+// httpClient returns a client for the host and the proxies of ctx.
+func (a *adminClient) httpClient(ctx context.Context) *http.Client {
+	return &http.Client{Transport: &http.Transport{Proxy: cli.Proxy(ctx, a.token != ""), DialContext: seam.DialFunc(ctx), DisableKeepAlives: true}}
 }
 
 // requestJSON sends a request and decodes the answer.
@@ -95,7 +92,7 @@ func (a *adminClient) requestJSON(ctx context.Context, method, path string, into
 	if a.token != "" {
 		req.Header.Set("Authorization", "Bearer "+a.token)
 	}
-	resp, err := httpClient(ctx).Do(req)
+	resp, err := a.httpClient(ctx).Do(req)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,9 @@ import (
 
 func demoCommand() cli.Command {
 	return cli.Command{
-		Name:  "demo",
-		Brief: "Run a balancer and comets in one process, with a web page for trying them out.",
+		Name:   "demo",
+		Brief:  "Run a balancer and comets in one process, with a web page for trying them out.",
+		Server: true,
 		Declare: func(s *cli.Settings) cli.Action {
 			cfg := demo.DefaultConfig()
 			verbose := false
@@ -42,7 +43,7 @@ func demoCommand() cli.Command {
 						level = cli.LogInfo
 					}
 					cfg.Log = cli.NewLogger(call.Stderr, level)
-					defer cfg.Log.Sync()
+					call.LogWarnings(cfg.Log)
 					return addPortHint(demo.Run(ctx, cfg), cfg.Listen)
 				},
 			}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/oklog/run"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -33,12 +32,12 @@ func serveCommand() cli.Command {
 		Name:       "serve",
 		Brief:      "Run a balancer.",
 		ConfigFile: true,
+		Server:     true,
 		Guide:      guide,
 		Declare: func(s *cli.Settings) cli.Action {
 			set := declareServe(s)
 			return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
-				log, level := set.Log(call.Stderr, "balancer")
-				defer log.Sync()
+				log, level := set.Log(call, "balancer")
 				events := recent.New(overviewEvents)
 				log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core { return zapcore.NewTee(c, events.Core()) }))
 				sighup := make(chan os.Signal, 1)
@@ -152,9 +151,7 @@ func (p *process) buildComponents(ctx context.Context, events *recent.Lines, cal
 }
 
 func (p *process) newRegistry() prometheus.Gatherer {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(p.balancer.Collectors()...)
+	registry := admin.NewRegistry(p.balancer.Collectors()...)
 	registry.MustRegister(p.reloader.collectors()...)
 	if p.members != nil {
 		registry.MustRegister(p.members)

@@ -11,7 +11,8 @@ func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 	s.List(&b.Comets, "comets", "URL", "Servers to use besides the comets found by gossip. Any Bayeux server can be listed, not "+
 		"only Halley's comets. Write http://host:port or https://host:port for one server, dns://name:port for every address of "+
 		"a name, or srv://_service._tcp.name for SRV records (dns+https and srv+https use TLS). Options follow after a space: "+
-		"name=NAME for display, weight=N, backup, ipv4, ipv6. Balancers with the same list route clients in the same way.").Example("http://127.0.0.1:8081")
+		"name=NAME for display, weight=N, backup, ipv4, ipv6. Balancers with the same list route clients in the same way.").Example("http://127.0.0.1:8081").
+		Form(`write a server as "http://host:8080 name=a weight=2"; only comets-file takes mappings`)
 	// Another program may write this file after the balancer has started. With Path, a missing file would be a usage error,
 	// after which systemd does not restart the service.
 	s.String(&b.Discovery.CometsFile, "comets-file", "FILE", "File that lists more servers in the format of --comets, one per line "+

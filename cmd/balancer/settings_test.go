@@ -194,7 +194,7 @@ func TestCheckLooksIntoTheOtherFiles(t *testing.T) {
 		}
 	}
 	status, _, said := runProgram(t, nil, "config", "--check", settings)
-	for _, want := range []string{"2 mistakes", "comets.yaml: line 3: only one YAML document", "certificate expired", "write 31536000s"} {
+	for _, want := range []string{"2 mistakes", "comets.yaml: line 3: only one YAML document", "certificate expired", "write 365d"} {
 		if status != cli.ExitFailed || !strings.Contains(said, want) {
 			t.Errorf("status %d, no %q in: %s", status, want, said)
 		}
@@ -359,6 +359,42 @@ func TestMissingCometsFileIsNoUsageError(t *testing.T) {
 			c := start(t, nil, args...)
 			if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), list) {
 				t.Errorf("%q: got the status %d and %q, want %d and the file's name", args, got, c.stderr.String(), cli.ExitFailed)
+			}
+		}
+	})
+}
+
+func TestCheckExplainsHowToWriteAServer(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	const form = `not a mapping; write a server as "http://host:8080 name=a weight=2"; only comets-file takes mappings`
+	for settings, want := range map[string]string{
+		"comets:\n  - url: http://a:8080\n    weight: 2\n":                    form,
+		"comets: {url: http://a:8080}\n":                                      form,
+		"comets: [http://host:8080 name=a weight=2]\n":                        "no mistakes",
+		"comets-file: " + write("list.yaml", "-\u00a0http://a:8080\n") + "\n": "line 1: contains a no-break space",
+	} {
+		if _, out, said := runProgram(t, nil, "config", "--check", write("halley.yaml", settings)); !strings.Contains(out+said, want) {
+			t.Errorf("%q: got %q, want %q", settings, out+said, want)
+		}
+	}
+}
+
+func TestCommandsWarnBeforeAProxySeesTheAdminToken(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		proxy := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })).URL
+		for token, want := range map[string]int{"secret": 1, "": 0} {
+			_, _, said := runProgram(t, map[string]string{"HTTP_PROXY": proxy, "HALLEY_ADMIN_TOKEN": token}, "status", "--admin", "balancer.example:9090")
+			if strings.Count(said, "add balancer.example to NO_PROXY") != want || !strings.Contains(said, "418") {
+				t.Errorf("with the token %q: got %q, want %d warnings and the proxy's response", token, said, want)
 			}
 		}
 	})

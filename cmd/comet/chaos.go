@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
+	"github.com/halleycomet/halley/internal/units"
 )
 
 func chaosCommand() cli.Command {
@@ -143,7 +144,7 @@ func (c *chaosSettings) planFaults() error {
 	bare := false
 	read := func(flag, text string) {
 		when, command, _ := strings.Cut(text, " ")
-		at, err := time.ParseDuration(when)
+		at, err := units.ParseDurationWithUnit(when)
 		p := chaos.Planned{At: at, Act: chaos.Command(strings.TrimSpace(command))}
 		switch {
 		case err != nil:

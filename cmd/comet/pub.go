@@ -26,7 +26,9 @@ func pubCommand(stdin io.Reader) cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			flags := declareToolFlags(s, "How long publishing may take.")
 			var user string
+			var throughAPI bool
 			var caller apiCaller
+			s.Bool(&throughAPI, "api", "Publish through the HTTP API with HALLEY_API_TOKEN, as a backend does, regardless of the rules.").NoEnv()
 			s.String(&user, "user", "NAME", "Send the message only to this user's sessions, through the HTTP API.").NoEnv()
 			caller.declare(s)
 			return cli.Action{Check: flags.check, Run: func(ctx context.Context, call cli.Call) error {
@@ -34,9 +36,12 @@ func pubCommand(stdin io.Reader) cli.Command {
 				if err != nil {
 					return err
 				}
-				if s.Source("user") != "user" { // given, even if empty: a private message must not go to everybody
-					caller.client, caller.timeout = &flags.client, flags.timeout
-					return caller.publish(ctx, call.Args[0], user, call.Args[1], data)
+				caller.client, caller.timeout = &flags.client, flags.timeout
+				switch {
+				case s.IsGiven("user"): // even if empty: a private message must not go to everybody
+					return caller.publish(ctx, call.Args[0], &user, call.Args[1], data)
+				case throughAPI:
+					return caller.publish(ctx, call.Args[0], nil, call.Args[1], data)
 				}
 				return runPub(ctx, flags, call.Args[0], call.Args[1], data, call.Stderr)
 			}}

@@ -29,12 +29,12 @@ func serveCommand() cli.Command {
 		Name:       "serve",
 		Brief:      "Run a comet.",
 		ConfigFile: true,
+		Server:     true,
 		Guide:      guide,
 		Declare: func(s *cli.Settings) cli.Action {
 			set := declareServe(s)
 			return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
-				log, level := set.Log(call.Stderr, "comet")
-				defer log.Sync()
+				log, level := set.Log(call, "comet")
 				defer ignoreSIGHUP(log)()
 				closeStore, err := set.openStore(log)
 				if err != nil {

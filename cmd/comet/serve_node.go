@@ -8,14 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/program/admin"
+	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/startup"
 )
 
@@ -37,26 +36,19 @@ func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level 
 		}
 		a := admin.New(admin.Config{
 			Token: set.AdminToken, MetricsToken: set.MetricsToken, Alone: func() bool { return n.Cluster() != nil && n.Cluster().Alone() },
-			Ready: n.Ready, Warning: warning, Metrics: newRegistry(n.Collectors()...), Queries: adminQueries(n.Server()), LogLevel: &level,
+			Ready: n.Ready, Warning: warning, Metrics: admin.NewRegistry(n.Collectors()...), Queries: adminQueries(n.Server()), LogLevel: &level,
 		})
 		n.AddTask("admin", func(ctx context.Context) error { return a.Serve(ctx, listeners.Admin) })
 	}
 	return n, nil
 }
 
-// newRegistry returns a registry with these metrics and those of the process.
-func newRegistry(own ...prometheus.Collector) *prometheus.Registry {
-	metrics := prometheus.NewRegistry()
-	metrics.MustRegister(own...)
-	metrics.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return metrics
-}
-
 // nodeConfig translates the settings, and fills in this machine's addresses where they leave them open.
 func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, error) {
-	if isExplicit := s.Source.Source("max-interval") != "max-interval"; isExplicit {
+	if s.Source.IsGiven("max-interval") {
 		s.comet.HalleyMaxInterval = 0 // also if it was set to the default
 	}
+	s.fitQueuesIntoMemory(cli.MemoryLimit(), log)
 	urls, err := s.ownURLs(ln.Addr())
 	if err != nil {
 		return node.Config{}, fmt.Errorf("url: %w", err)
@@ -86,6 +78,16 @@ func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, er
 		cfg.Gossip = cfg.Cluster.Bind
 	}
 	return cfg, err
+}
+
+// fitQueuesIntoMemory lowers the default of max-total-queue-bytes to half of the memory limit, but not below one full queue.
+func (s *settings) fitQueuesIntoMemory(limit int64, log *zap.Logger) {
+	fitting := max(limit/2, int64(s.comet.MaxQueueBytes))
+	if s.Source.IsGiven("max-total-queue-bytes") || fitting >= int64(s.comet.MaxTotalQueueBytes) {
+		return
+	}
+	s.comet.MaxTotalQueueBytes = int(fitting)
+	log.Info("max-total-queue-bytes follows the memory limit", zap.Int64("bytes", fitting), zap.Int64("memory_limit", limit))
 }
 
 // untrimmedSecrets returns each secret of a variable with the variable's white space around it. Earlier releases take

@@ -232,7 +232,7 @@ func withSecret(t *testing.T, name, secret string, change func(*settings), more 
 		set := declareServe(s)
 		return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
 			change(set)
-			log, level := set.Log(call.Stderr, "comet")
+			log, level := set.Log(call, "comet")
 			return runComet(ctx, set, log, level)
 		}}
 	}}}}

@@ -81,7 +81,7 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Duration(&c.Timeout, "timeout", "How long to hold a poll (a /meta/connect request) when there is no message to deliver.")
 	s.Duration(&c.Interval, "interval", "How long clients should pause between /meta/connect requests.")
 	s.Duration(&c.MaxInterval, "max-interval", "How long to wait for a client's next /meta/connect, on top of --interval, before its session expires. Unless this is set, sessions of Halley's own client get 45s.")
-	s.Duration(&c.MaxProcessing, "max-processing", "How long a session lives without a message from its client while its /meta/connect is held. Must be longer than --timeout. 0 or less means no limit.")
+	s.Duration(&c.MaxProcessing, "max-processing", "How long a session lives without a message from its client while its /meta/connect is held. Must be longer than --timeout. 0 or less means no limit.").Typical(time.Minute)
 	s.Duration(&c.SweepPeriod, "sweep-period", "How often to look for expired sessions.")
 	s.Bool(&c.HandshakeReconnect, "handshake-reconnect", "Send maxInterval with the advice, so that a client can tell when its session has expired and handshake again by itself.")
 	s.Bool(&c.BroadcastToPublisher, "broadcast-to-publisher", "Deliver a message to its publisher, too, if it has subscribed.")
@@ -101,13 +101,16 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 // declareLimits binds limits for the memory that clients can use.
 func declareLimits(s *cli.Settings, c *comet.Config) {
 	s.Bytes(&c.MaxMessageSize, "max-message-size", "Maximum size of a request body or a WebSocket message.")
-	s.Int(&c.MaxQueue, "max-queue", "MESSAGES", "Maximum number of messages queued for a session.")
+	s.Int(&c.MaxQueue, "max-queue", "MESSAGES", "Maximum number of messages queued for a session. With 0, only --max-queue-bytes "+
+		"limits a client's queue.")
 	s.Bytes(&c.MaxQueueBytes, "max-queue-bytes", "Maximum total size of the messages queued for one session.")
-	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum total size of the messages queued for all sessions.")
+	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum memory for the queues of all clients. When it is reached, "+
+		"the largest queues give way. Unless this is set, it is at most half of the container's memory limit or of GOMEMLIMIT.")
 	cli.Enum(s, &c.FullQueue, "full-queue", []comet.FullQueue{comet.FullQueueCut, comet.FullQueueDrop}, "What to do when a session's queue is "+
 		"full: cut ends the session, and drop discards the new message.")
-	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "The queue for another comet may be this many times as large as the queue for a client.")
-	s.Int(&c.MaxSessions, "max-sessions", "SESSIONS", "Maximum number of clients with a session. 0 means no limit.")
+	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "The queue for another comet may be this many times as large as the queue for a client. "+
+		"A --max-queue of 0 counts as 5000 here.")
+	s.Int(&c.MaxSessions, "max-sessions", "SESSIONS", "Maximum number of clients with a session. With 0, only the limit on open files applies.")
 	s.Int(&c.MaxSubscriptions, "max-subscriptions", "CHANNELS", "Maximum number of channels and patterns that a session may subscribe to. 0 means no limit.")
 	s.Int(&c.MaxChannels, "max-channels", "CHANNELS", "Maximum number of channels and patterns with subscribers. 0 means no limit.")
 }

@@ -55,6 +55,7 @@ func (s *settings) check() error {
 	}
 	s.checkDurable(r)
 	s.checkKeys(r)
+	s.warnOfMissingRules(r)
 	lintSettings(r)
 	return r.Err()
 }
@@ -76,6 +77,18 @@ func (s *settings) checkKeys(r *cli.Report) {
 	if s.inCloud() && len(open) > 0 && s.oort.Secret == "" {
 		r.MissingSecret("HALLEY_OORT_SECRET", open)
 	}
+}
+
+// warnOfMissingRules warns about a comet that lets clients on other machines use every channel.
+func (s *settings) warnOfMissingRules(r *cli.Report) {
+	if s.security.access.RulesFile != "" || len(s.ExposedAddrs("listen")) == 0 {
+		return
+	}
+	who := "anybody who reaches it"
+	if needsLogin := s.security.access.Enabled() || s.security.backend.Cookie != ""; needsLogin && !s.security.access.Anonymous {
+		who = "every user who is logged in"
+	}
+	r.Warn(fmt.Sprintf("the comet listens beyond loopback without rules-file, so %s may subscribe and publish to every channel", who))
 }
 
 func checkURL(raw string) error {

@@ -36,7 +36,7 @@ func TestMistakesAreAllReported(t *testing.T) {
 		},
 		{
 			name: "of the comet",
-			args: []string{"--timeout", "0", "--max-queue", "0", "--browser-cookie-same-site", "None", "--origins", "nonsense://", "--duplicate-meta-connect-http-response-code", "200"},
+			args: []string{"--timeout", "0", "--max-queue", "-1", "--browser-cookie-same-site", "None", "--origins", "nonsense://", "--duplicate-meta-connect-http-response-code", "200"},
 			says: []string{"--timeout: ", "--max-queue: ", "--browser-cookie-same-site: ", "--origins: ", "--duplicate-meta-connect-http-response-code: "},
 		},
 		{
@@ -136,7 +136,7 @@ func TestKeysThatAreNeeded(t *testing.T) {
 					t.Errorf("HALLEY_%s: want it to be missed: %v\n%s", name, want, said)
 				}
 			}
-			if n := strings.Count(said, "\n"); len(c.missing) == 0 && n > 2 {
+			if n := strings.Count(said, "\n") - strings.Count(said, ": warning: "); len(c.missing) == 0 && n > 2 {
 				t.Errorf("more than one mistake:\n%s", said)
 			}
 		})
@@ -226,7 +226,7 @@ store-dir: ` + dir
 		":6: oort-channels", ":7: user-claim", ":8: jwt-fields", ":9: path",
 	} {
 		check.says(check.stderr, want)
-		running.says(running.stderr, "warning: "+path+want)
+		running.says(running.stderr, `"warning":"`+path+strings.ReplaceAll(want, `"`, `\"`))
 	}
 	running.says(running.stderr, `"listening"`)
 }

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"context"
+	"math"
 	"strings"
 	"testing"
+
+	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -30,6 +34,76 @@ func TestConfigCheckWarnsOfDoubtsWithoutFailing(t *testing.T) {
 		isWarned := strings.HasPrefix(got, "comet config: warning: ") && strings.Contains(got, want)
 		if check.status != c.status || !isWarned {
 			t.Errorf("got status %d and %q, want status %d and the warning %q", check.status, got, c.status, want)
+		}
+	}
+}
+
+func TestConfigCheckSaysWhatCannotBeMeant(t *testing.T) {
+	t.Parallel()
+	rules := written(t, "rules.yaml", "rules: [{channel: /a, allow: [subscribe], who: anyone}]\n")
+	for settings, want := range map[string]string{
+		"store-max-age: 2592000": "store-max-age: 2592000 without a unit is milliseconds, so this is 43 minutes 12 seconds; " +
+			"write 30d for 30 days, or 2592s to keep the value",
+		"store-max-age: 31536000":                             "so this is 8 hours 45 minutes 36 seconds; write 365d",
+		"store-max-age: 30d":                                  "",
+		"{timeout: 20000, maxInterval: 10000}":                "",
+		"browser-cookie-max-age: 2592000":                     "",
+		"lazy-channels: [/news=1d]":                           "",
+		"browser-cookie-max-age: 1500ms":                      "not a duration in whole seconds",
+		"listen: 0.0.0.0:8081":                                "without rules-file, so anybody who reaches it may subscribe and publish to every channel",
+		"{listen: '0.0.0.0:8081', rules-file: " + rules + "}": "",
+		"{listen: '0.0.0.0:8081', jwt-secret-file: " + written(t, "key", jwtSecret) + "}": "so every user who is logged in may",
+		"rules-file: " + written(t, "rules.yaml", "rules:\n\u00a0 - channel: /a\n"):       "line 2: contains a no-break space",
+	} {
+		got := finish(t, "config", "--check", written(t, "comet.yaml", settings+"\n")).stderr.String()
+		if !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("%s: got %q, want %q", settings, got, want)
+		}
+	}
+}
+
+// loaded returns the settings that the command serve reads from its flags.
+func loaded(t *testing.T, args ...string) (set *settings) {
+	t.Helper()
+	p := &cli.Program{Default: "serve", Commands: []cli.Command{{Name: "serve", Declare: func(s *cli.Settings) cli.Action {
+		declared := declareServe(s)
+		return cli.Action{Run: func(context.Context, cli.Call) error {
+			set = declared
+			return nil
+		}}
+	}}}}
+	var said strings.Builder
+	if p.Run(t.Context(), cli.Call{Args: args, Stderr: &said, LookupEnv: func(string) (string, bool) { return "", false }}) != 0 {
+		t.Fatal(said.String())
+	}
+	return set
+}
+
+func TestCookieAgeTakesUnits(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]int{"30d": 2592000, "2592000": 2592000, "-1": -1, "0": 0} {
+		if got := loaded(t, "--browser-cookie-max-age="+text).comet.Cookie.MaxAge; got != want {
+			t.Errorf("%s: got %d seconds, want %d", text, got, want)
+		}
+	}
+}
+
+func TestQueuesFitIntoTheMemoryLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		flags       string
+		limit, want int64
+	}{
+		{"", math.MaxInt64, 1 << 30},
+		{"", 4 << 30, 1 << 30},
+		{"", 512 << 20, 256 << 20},
+		{"--max-total-queue-bytes=1GiB", 512 << 20, 1 << 30},
+		{"--max-queue-bytes=300MiB", 512 << 20, 300 << 20},
+	} {
+		set := loaded(t, strings.Fields(c.flags)...)
+		set.fitQueuesIntoMemory(c.limit, zap.NewNop())
+		if got := int64(set.comet.MaxTotalQueueBytes); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
 }

@@ -23,8 +23,9 @@ import (
 
 func storeCommand() cli.Command {
 	return cli.Command{
-		Name:  "store",
-		Brief: "Run a node of the store for durable channels.",
+		Name:   "store",
+		Brief:  "Run a node of the store for durable channels.",
+		Server: true,
 		Declare: func(s *cli.Settings) cli.Action {
 			n := declareStoreNode(s)
 			n.cfg.Name, _ = os.Hostname() // if this fails, Check asks for a name
@@ -48,7 +49,7 @@ func storeCommand() cli.Command {
 				},
 				Run: func(ctx context.Context, call cli.Call) error {
 					n.cfg.Log, n.level = cli.NewLoggerAt(call.Stderr, *level, *format)
-					defer n.cfg.Log.Sync()
+					call.LogWarnings(n.cfg.Log)
 					defer ignoreSIGHUP(n.cfg.Log)()
 					return n.run(ctx)
 				},
@@ -151,7 +152,7 @@ func (n *storeNode) run(ctx context.Context) error {
 	if listeners.Admin != nil { // it also answers while the engine checks its files, or waits for the other nodes
 		adminAddr = listeners.Admin.Addr().String()
 		a := admin.New(admin.Config{
-			Token: n.admin.AdminToken, MetricsToken: n.admin.MetricsToken, Ready: e.CheckHealth, Metrics: newRegistry(e), LogLevel: &n.level,
+			Token: n.admin.AdminToken, MetricsToken: n.admin.MetricsToken, Ready: e.CheckHealth, Metrics: admin.NewRegistry(e), LogLevel: &n.level,
 		})
 		tasks.Go(func() error { return a.Serve(ctx, listeners.Admin) })
 	}

@@ -33,7 +33,7 @@ func subCommand() cli.Command {
 				"and begin each line with the time and the sender. The watch is read-only, absent from presence, and logged by the comet.").NoEnv()
 			caller.declare(s)
 			s.Duration(&options.since, "since", "Start with the messages published this long ago, if they are still stored. The "+
-				"channels must be durable.").NoEnv()
+				"channels must be durable.").NoEnv().Typical(time.Hour)
 			check := func() error {
 				var errs []error
 				if options.since < 0 {

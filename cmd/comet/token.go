@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,11 +26,12 @@ type tokenFlags struct {
 
 func tokenCommand() cli.Command {
 	return cli.Command{
-		Name:    "token",
-		Args:    "USER",
-		Brief:   "Print a short-lived token for a user, signed with the comets' HMAC secret, to try channel rules.",
-		MinArgs: 1,
-		MaxArgs: 1,
+		Name:       "token",
+		Args:       "USER",
+		Brief:      "Print a short-lived token for a user, signed with the comets' HMAC secret, to try channel rules.",
+		MinArgs:    1,
+		MaxArgs:    1,
+		ConfigFile: true,
 		Declare: func(s *cli.Settings) cli.Action {
 			f := &tokenFlags{userClaim: "sub", lifetime: 15 * time.Minute}
 			s.String(&f.keys.SecretFile, "jwt-secret-file", "FILE", "File with the HMAC secret of the comets.")
@@ -58,9 +60,10 @@ func tokenCommand() cli.Command {
 }
 
 func (f *tokenFlags) check() error {
+	f.userClaim = cmp.Or(f.userClaim, "sub") // a comet's file may leave it empty
 	var errs []error
 	if (f.keys.SecretFile == "") == (f.keys.JWKSFile == "") {
-		errs = append(errs, errors.New("give either --jwt-secret-file or --jwt-jwks-file, as on the comets"))
+		errs = append(errs, errors.New("give either --jwt-secret-file or --jwt-jwks-file, as on the comets, or a --config that has one"))
 	}
 	if f.lifetime < time.Second || f.lifetime > maxTokenLifetime {
 		errs = append(errs, fmt.Errorf("--expires-in: %v is not between 1s and 24h", f.lifetime))

@@ -48,6 +48,29 @@ func TestTokenTriesTheRules(t *testing.T) {
 	}
 }
 
+func TestTokenReadsTheCometsFile(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		settings := "timeout: 30s\nuser-claim: ''\njwt-issuer: us\njwt-audience: [chat]\njwt-secret-file: " + written(t, "key", jwtSecret) + "\n"
+		file := written(t, "comet.yaml", settings)
+		url := "http://" + lone(t, "--config", file).Listen + "/cometd"
+		for flags, want := range map[string]int{"ann": 0, "--jwt-issuer=them ann": 1} {
+			token := tokenFor(t, append([]string{"--config", file}, strings.Fields(flags)...)...)
+			if pub := start(t, token, nil, "pub", url, "/a", "1"); pub.wait() != want {
+				t.Errorf("%s: got status %d, want %d: %s", flags, pub.status, want, pub.stderr)
+			}
+		}
+		misspelt := finish(t, "token", "--config", written(t, "comet.yaml", settings+"jwt-algoritms: [HS512]\n"), "ann")
+		if got := misspelt.stderr.String(); misspelt.status == 0 || !strings.Contains(got, "did you mean jwt-algorithms?") {
+			t.Errorf("with a misspelt setting, got status %d: %s", misspelt.status, got)
+		}
+		beside := start(t, []string{"HALLEY_CONFIG=" + written(t, "balancer.yaml", "hold: 1s\n")}, nil, "token", "--jwt-secret-file", written(t, "key", jwtSecret), "ann")
+		if beside.wait() != 0 {
+			t.Errorf("beside another program's HALLEY_CONFIG: %s", beside.stderr)
+		}
+	})
+}
+
 func TestTokenHasItsClaims(t *testing.T) {
 	t.Parallel()
 	variable := tokenFor(t, "--jwt-secret-file", written(t, "key", jwtSecret), "--user-claim", "mail", "--claim", `roles=["a"]`, "--claim", "q=a=b", "17")

@@ -92,7 +92,7 @@ func (f *clientFlags) logIn(ctx context.Context, address string, user int) (*cro
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: seam.DialFunc(ctx), TLSClientConfig: f.config.Clone()}
+	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: seam.DialFunc(ctx), TLSClientConfig: f.config.Clone()}
 	browser := crowd.Browser{Server: u, Transport: transport, Header: header, Cookies: &crowd.Jar{}}
 	return browser.Cookies, browser.LogIn(ctx, f.login, user)
 }
@@ -104,6 +104,7 @@ func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies 
 		return nil, err
 	}
 	cookies.AddTo(header)
+	cfg.Proxy = cli.Proxy(ctx, f.hasCredentials(cfg.URL))
 	cfg.URL, cfg.Header, cfg.TLS = u.String(), header, f.config
 	cfg.Dial = seam.DialFunc(ctx)
 	c, err := client.New(cfg)

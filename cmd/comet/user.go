@@ -61,8 +61,12 @@ func (c *apiCaller) declare(s *cli.Settings) {
 	s.Secret(&c.token, "api-token", "The comets' token for the HTTP API. If several are listed, the first is sent.")
 }
 
-func (c *apiCaller) publish(ctx context.Context, address, user, channel string, data bayeux.RawJSON) error {
-	body := `{"user":` + bayeux.String(user) + `,"channel":` + bayeux.String(channel) + `,"data":` + data + `}`
+// publish sends a message to a user or, if that is nil, to the channel's subscribers.
+func (c *apiCaller) publish(ctx context.Context, address string, user *string, channel string, data bayeux.RawJSON) error {
+	body := bayeux.RawJSON(`{"channel":`+bayeux.String(channel)+`,"data":`) + data + `}`
+	if user != nil {
+		body = body.With("user", bayeux.RawJSON(bayeux.String(*user)))
+	}
 	_, err := c.call(ctx, http.MethodPost, address, "publish", string(body))
 	return err
 }
@@ -90,7 +94,7 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	request.Header.Set("Content-Type", "application/json")
 	request.Host = cmp.Or(request.Header.Get("Host"), request.Host)
 	// A transport follows no redirect, which would send the token to a server that nobody has named.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: seam.DialFunc(ctx), TLSClientConfig: c.client.config, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: seam.DialFunc(ctx), TLSClientConfig: c.client.config, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timeoutError(c.timeout, nil)

@@ -13,6 +13,36 @@ import (
 
 const apiToken = "an-api-token-of-32-characters-.."
 
+func TestPubThroughTheAPI(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		withToken := []string{"HALLEY_API_TOKEN=" + apiToken}
+		server := &served{Listen: testenv.Addr(t), Admin: testenv.Addr(t)}
+		server.command = start(t, withToken, nil, "serve", "--listen", server.Listen, "--admin", server.Admin,
+			"--rules-file", written(t, "rules.yaml", "rules: [{channel: /news, allow: [subscribe], who: anyone}]"))
+		server.says(server.stderr, `"msg":"listening"`)
+		url := "http://" + server.Listen + "/cometd"
+		sub := start(t, nil, nil, "sub", url, "/news")
+		server.subscribed("/news")
+		for _, c := range []struct {
+			env, args []string
+			status    int
+		}{
+			{withToken, []string{"pub", url, "/news", "1"}, 1},
+			{nil, []string{"pub", "--api", url, "/news", "2"}, 2},
+			{withToken, []string{"pub", "--api", url, "/news", `{"n":3}`}, 0},
+		} {
+			if pub := start(t, c.env, nil, c.args...); pub.wait() != c.status {
+				t.Errorf("%q: got status %d, want %d: %s", c.args, pub.status, c.status, pub.stderr)
+			}
+		}
+		sub.says(sub.stdout, "\n")
+		if got, want := sub.stdout.String(), `/news {"n":3}`+"\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestToolsReachAUser(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

@@ -76,6 +76,11 @@ func ParseRules(data []byte) (*Rules, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules, err := parseRulesText(data)
+	return rules, charset.BlameNoBreakSpace(data, err)
+}
+
+func parseRulesText(data []byte) (*Rules, error) {
 	var file rulesFile
 	if err := yamlfile.Decode(data, &file, yaml.Strict()); err != nil {
 		return nil, errors.New(oneLine(err))

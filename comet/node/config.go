@@ -69,7 +69,7 @@ type Config struct {
 	// goodbyes and the last writes get at most a tenth each. Default 25 s.
 	DrainTimeout time.Duration
 
-	// Log receives what all parts have to say. Default: nothing is logged.
+	// Log receives what all parts have to say. Requests wait for it, so its output must not block. Default: nothing is logged.
 	Log *zap.Logger
 
 	// Server, Access, Cluster and Links configure the parts in detail. Start each with the DefaultConfig of its

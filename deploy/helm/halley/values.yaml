@@ -53,7 +53,7 @@ comet:
   container:
     resources:
       requests: {cpu: 100m, memory: 128Mi}
-      limits: {memory: 2Gi} # the queues alone may take 1 GiB (max-total-queue-bytes)
+      limits: {memory: 2Gi} # the queues may take half of this, and at most 1 GiB (max-total-queue-bytes)
   pod: {}
 
 # The store for durable channels. Name those in comet.settings, such as durable-channels: [/orders/**].

@@ -49,7 +49,7 @@ func parseList(data []byte) (list []Entry, warnings []error, err error) {
 	}
 	switch {
 	case err != nil:
-		return nil, warnings, err
+		return nil, warnings, charset.BlameNoBreakSpace(data, err)
 	case len(list) == 0:
 		return nil, warnings, errors.New("lists no comet")
 	case len(list) > maxListed:

@@ -12,9 +12,16 @@ import (
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
+func TestRegistryCountsDroppedLogLines(t *testing.T) {
+	t.Parallel()
+	if n, err := testutil.GatherAndCount(NewRegistry(), "halley_log_lines_dropped_total", "halley_build_info"); n != 2 || err != nil {
+		t.Errorf("found %d of 2 metrics: %v", n, err)
+	}
+}
+
 func TestBuildInfo(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(BuildInfo())
+	registry.MustRegister(buildInfo())
 	want := "# HELP halley_build_info Always 1. The labels are the version of the program and of the Go toolchain that built it.\n" +
 		"# TYPE halley_build_info gauge\n" +
 		`halley_build_info{goversion="` + runtime.Version() + `",version="` + cli.Version() + `"} 1` + "\n"

@@ -28,7 +28,7 @@
 // If neither is set, HALLEY_OORT_SECRET_AUTO_FILE may name a file, which is created with a random
 // secret if it is missing. No message contains a secret.
 //
-// A duration is written as in Go (1m30s) or as a number of milliseconds, a size as a number of
+// A duration is written as in Go (1m30s), with days (30d), or as a number of milliseconds, a size as a number of
 // bytes, KiB, MB and so on. The entries of a list are separated by commas; a flag can be repeated,
 // and the file can have a YAML sequence.
 //
@@ -52,6 +52,6 @@
 //
 // The exit status is 0 for success, 1 for failure and 2 for invalid arguments or settings.
 //
-// Program.Main has a goroutine that waits for signals; nothing else here starts any. No type may
-// be used by several goroutines at once.
+// Program.Main has a goroutine that waits for signals, and a server's log has one while lines wait to be written. Only
+// a Call's streams may be used by several goroutines at once.
 package cli

@@ -121,8 +121,10 @@ type valueFormat struct {
 }
 
 var valueFormats = []valueFormat{
-	{"DURATION is like 1m30s or 500ms, or a number of milliseconds.", "DURATION is like 1m30s or 500ms, or a number of milliseconds.",
+	{"DURATION is like 30d, 1m30s or 500ms. A bare number means milliseconds.", "DURATION is like 30d, 1m30s or 500ms. A bare number means milliseconds.",
 		func(set *Setting) bool { return set.unit == "DURATION" }},
+	{"SECONDS is a number of seconds, or a duration like 30d.", "SECONDS is a number of seconds, or a duration like 30d.",
+		func(set *Setting) bool { return set.unit == "SECONDS" }},
 	{"BYTES is a number, optionally with a unit like KiB or GB.", "BYTES is a number, optionally with a unit like KiB or GB.",
 		func(set *Setting) bool { return set.unit == "BYTES" }},
 	{"Separate the entries of a list with commas, or repeat the flag.", "Lists are [A, B], or one line with a dash per entry.",
@@ -164,8 +166,7 @@ func (c Command) declaredSettings() *Settings {
 	s := &Settings{}
 	c.Declare(s)
 	if c.ConfigFile {
-		var path string
-		s.String(&path, configName, "FILE", configUsage)
+		s.declareConfig(new(string), c.fileOwner)
 	}
 	return s
 }

@@ -26,6 +26,8 @@ type source struct {
 	file bool         // whether there is --config
 	warn func(string) // prints a warning; may be nil
 
+	fileOwner *Command // if not nil, the file is this other command's, and may have all its settings
+
 	strict bool // for config --check: mistakes that a program tolerates count, too
 }
 
@@ -52,7 +54,7 @@ func (s *Settings) load(src source) (rest []string, err error) {
 	s.strict = src.strict
 	var configPath string
 	if src.file {
-		s.String(&configPath, configName, "FILE", configUsage)
+		s.declareConfig(&configPath, src.fileOwner)
 	}
 	flags, rest, err := s.readFlags(src.args)
 	if errors.Is(err, errHelp) {
@@ -84,6 +86,17 @@ func (s *Settings) load(src source) (rest []string, err error) {
 	err = errors.Join(err, s.applyOtherProgramEnv(src, env, file), s.checkFiles())
 	s.suppressMissingIfMisspelt()
 	return rest, err
+}
+
+// declareConfig declares --config. A command that only borrows the file has no variable for it, because HALLEY_CONFIG
+// may name another program's file.
+func (s *Settings) declareConfig(path *string, owner *Command) {
+	if owner == nil {
+		s.String(path, configName, "FILE", configUsage)
+		return
+	}
+	s.fileOwner = owner.declaredSettings()
+	s.String(path, configName, "FILE", "YAML file of the command "+owner.Name+", from which to take the settings above.").NoEnv()
 }
 
 // suppressMissingIfMisspelt keeps a setting from being reported as missing when it has no value because its flag was
@@ -230,7 +243,7 @@ func (s *Settings) unknownFlag(arg string) error {
 	if meant := s.closestSetting(name); meant != nil {
 		meant.misspelt = true
 	}
-	return fmt.Errorf("%s: unknown flag%s", arg, s.spellingHint(name, "--"))
+	return fmt.Errorf("%s: unknown flag%s", printableKey(arg), s.spellingHint(name, "--"))
 }
 
 func (s *Settings) spellingHint(name, prefix string) string {

@@ -80,13 +80,23 @@ func newLogger(w io.Writer, min zapcore.LevelEnabler, format LogFormat) *zap.Log
 	if format == LogText || (format != LogJSON && IsTerminal(w)) {
 		encoder = newTextEncoder(cfg)
 	}
-	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(w)), min))
+	log := zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(w)), min))
+	if queue, ok := Unescaped(w).(*logQueue); ok {
+		queue.reportLossesTo(func(lost int) {
+			log.Error("log lines were dropped, because the log could not be written in time", zap.Int("lines", lost))
+		})
+	}
+	return log
 }
 
 // IsTerminal reports whether w is a character device. This is close enough, and works the same on
 // all systems.
 func IsTerminal(w io.Writer) bool {
-	f, ok := Unescaped(w).(*os.File)
+	w = Unescaped(w)
+	if queue, ok := w.(*logQueue); ok {
+		w = queue.w
+	}
+	f, ok := w.(*os.File)
 	if !ok {
 		return false
 	}

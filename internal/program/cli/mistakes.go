@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/halleycomet/halley/internal/files/charset"
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
@@ -64,9 +65,19 @@ func (m *mistakes) lines() (lines []string) {
 	all := invalid.Split(m.err)
 	slices.SortStableFunc(all, func(a, b error) int { return cmp.Compare(lineOf(a), lineOf(b)) })
 	for _, err := range all {
-		lines = append(lines, strings.Split(err.Error(), "\n")...)
+		lines = append(lines, strings.Split(nameNoBreakSpace(err.Error()), "\n")...)
 	}
 	return lines
+}
+
+// nameNoBreakSpace explains the escape sequence that stands for a no-break space in a quoted value.
+func nameNoBreakSpace(text string) string {
+	for _, space := range charset.NoBreakSpaces {
+		if escaped := fmt.Sprintf(`\u%04x`, space); strings.Contains(text, escaped) {
+			return text + " (" + escaped + " is a no-break space)"
+		}
+	}
+	return text
 }
 
 // inFile reports whether there is a single mistake, whose text names the file.

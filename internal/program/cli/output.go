@@ -25,6 +25,14 @@ func (o output) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Sync waits for the queue of a server's log. zap calls it, and so should whoever is about to end the process.
+func (o output) Sync() error {
+	if queue, ok := o.w.(*logQueue); ok {
+		queue.flush()
+	}
+	return nil
+}
+
 // Unescaped returns the stream behind a call's Stdout or Stderr, for the command's own control sequences.
 func Unescaped(w io.Writer) io.Writer {
 	if o, ok := w.(output); ok {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -45,7 +47,9 @@ func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
 				if time.Since(first) <= signalDebounce {
 					continue
 				}
-				NewLogger(os.Stderr, LogWarn).Warn("second signal received; stopping immediately", zap.Stringer("signal", s))
+				stderr := &logQueue{w: os.Stderr}
+				NewLogger(stderr, LogWarn).Warn("second signal received; stopping immediately", zap.Stringer("signal", s))
+				stderr.flush()
 				os.Exit(ExitFailed)
 			}
 		}
@@ -72,6 +76,19 @@ var containerMemory memlimit.Provider = memlimit.FromCgroup
 // lets the heap grow to twice what is in use, and the kernel kills a process that would have fitted.
 func limitMemory() {
 	memlimit.Set(memlimit.WithProvider(containerMemory)) //nolint:errcheck // without cgroups there is no limit to respect
+}
+
+// MemoryLimit returns how many bytes this process may use: the limit of its container or GOMEMLIMIT, whichever is lower.
+// Without either, it returns math.MaxInt64.
+func MemoryLimit() int64 {
+	limit := int64(math.MaxInt64)
+	if os.Getenv("GOMEMLIMIT") != "" {
+		limit = debug.SetMemoryLimit(-1)
+	}
+	if container, err := containerMemory(); err == nil && container > 0 && container < uint64(limit) { //nolint:gosec // it is not negative
+		limit = int64(container) //nolint:gosec // it is below limit
+	}
+	return limit
 }
 
 // Listen listens on the address of a setting.

@@ -27,6 +27,8 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	case "confined":
 		os.Exit(printMemoryLimit())
+	case "unheard":
+		os.Exit(logToNobody())
 	case "obedient", "slow", "stubborn":
 		signalDebounce = time.Millisecond
 		if os.Getenv(childVar) == "slow" {
@@ -150,7 +152,7 @@ func printMemoryLimit() int {
 	containerMemory = memlimit.Limit(1000 << 20)
 	p := Program{Name: "child", Default: "print", Commands: []Command{{Name: "print", Declare: func(*Settings) Action {
 		return Action{Run: func(_ context.Context, call Call) error {
-			_, err := fmt.Fprint(call.Stdout, debug.SetMemoryLimit(-1)>>20)
+			_, err := fmt.Fprint(call.Stdout, debug.SetMemoryLimit(-1)>>20, MemoryLimit()>>20)
 			return err
 		}}
 	}}}}
@@ -159,7 +161,7 @@ func printMemoryLimit() int {
 
 func TestMemoryLimitOfContainer(t *testing.T) {
 	t.Parallel()
-	for variable, want := range map[string]string{"": "900", "300MiB": "300"} {
+	for variable, want := range map[string]string{"": "900 1000", "300MiB": "300 300", "2000MiB": "2000 1000"} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0])
 		cmd.Env = append(os.Environ(), childVar+"=confined", "GOMEMLIMIT="+variable)
 		if got, err := cmd.Output(); err != nil || string(got) != want {

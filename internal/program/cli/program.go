@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // Exit statuses of a program.
@@ -42,13 +44,19 @@ type Command struct {
 	Brief string
 	// MinArgs and MaxArgs limit the number of these arguments. A negative MaxArgs means no limit.
 	MinArgs, MaxArgs int
-	// ConfigFile is set for a command that reads the YAML file of --config.
+	// ConfigFile is set for a command that reads the YAML file of --config. The file belongs to the default command.
+	// Another command takes from it the settings that both have.
 	ConfigFile bool
+	// Server is set for a command that serves clients, and must not wait for the reader of its log. Its Stderr is a
+	// bounded queue, SIGPIPE does not end it, and it has to call [Call.LogWarnings].
+	Server bool
 	// Guide orders the help of a command with many settings. Others need none.
 	Guide Guide
 	// Declare binds the settings and returns the action. It is also called for the help, so it must
 	// have no other effect.
 	Declare func(s *Settings) Action
+
+	fileOwner *Command // the default command, if this is another one that reads its file
 }
 
 // Action is what a command does once its settings have been read.
@@ -74,6 +82,9 @@ type Call struct {
 	Stdout, Stderr io.Writer
 
 	reload func(declare func(*Settings) Action) error // see ReloadSettings
+
+	warn     func(string) // prints a warning
+	warnings []string     // see LogWarnings
 }
 
 // ReloadSettings reads the command's settings again, from the same flags and environment and the current
@@ -114,17 +125,30 @@ func (p *Program) Run(ctx context.Context, call Call) int {
 		return p.reportError(call, p.unknownCommand(name))
 	}
 	call.Args = args
+	if cmd.Server {
+		signal.Ignore(syscall.SIGPIPE)
+		queue := &logQueue{w: Unescaped(call.Stderr)}
+		defer queue.flush()
+		call.Stderr = output{w: queue, redacts: true}
+	}
 	return p.reportError(call, p.runCommand(ctx, cmd, call))
 }
 
 func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error {
-	src := source{args: call.Args, env: call.LookupEnv, file: cmd.ConfigFile, warn: p.warningPrinter(cmd.Name, call)}
+	call.warn = p.warningPrinter(cmd.Name, call)
+	src := source{args: call.Args, env: call.LookupEnv, file: cmd.ConfigFile, fileOwner: cmd.fileOwner}
+	src.warn = func(text string) { call.warnings = append(call.warnings, text) }
 	action, rest, err := cmd.loadSettings(src)
 	if errors.Is(err, errHelp) {
 		p.writeCommandHelp(call.Stdout, cmd)
 		return nil
 	}
-	p.warnUnusedEnvVars(cmd.Name, call)
+	p.warnUnusedEnvVars(cmd.Name, call, src.warn)
+	if willHaveLog := cmd.Server && err == nil; !willHaveLog {
+		for _, text := range call.warnings {
+			call.warn(text)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -136,7 +160,7 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 		_, _, err := next.loadSettings(src)
 		return err
 	}
-	err = action.Run(ctx, call)
+	err = action.Run(withProxies(ctx, call.LookupEnv, call.warn), call)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // stopping on request is not a failure
 	}
@@ -164,11 +188,14 @@ func (c Command) loadSettings(src source) (action Action, rest []string, err err
 	if action.Check != nil && !settings.sourceUnreadable {
 		err = errors.Join(err, action.Check())
 	}
+	if err == nil && settings.noBreakSpace != nil {
+		settings.tolerated = append(settings.tolerated, settings.noBreakSpace)
+	}
 	for _, warning := range settings.Warnings() {
 		src.warnf("%s", warning)
 	}
 	if err != nil {
-		err = &mistakes{command: c.Name, err: err}
+		err = &mistakes{command: c.Name, err: errors.Join(err, settings.noBreakSpace)}
 	}
 	return action, rest, err
 }
@@ -195,10 +222,14 @@ func (p *Program) findCommand(name string) (Command, bool) {
 
 func (p *Program) allCommands() []Command {
 	all := slices.Clone(p.Commands)
-	for _, cmd := range p.Commands {
-		if cmd.Name == p.Default && cmd.ConfigFile {
-			all = append(all, p.configCommand(cmd))
+	owner := slices.IndexFunc(all, func(cmd Command) bool { return cmd.Name == p.Default && cmd.ConfigFile })
+	if owner >= 0 {
+		for i := range all {
+			if i != owner && all[i].ConfigFile {
+				all[i].fileOwner = &p.Commands[owner]
+			}
 		}
+		all = append(all, p.configCommand(all[owner]))
 	}
 	return append(all, p.versionCommand())
 }

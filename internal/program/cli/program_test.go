@@ -165,7 +165,7 @@ func TestHelp(t *testing.T) {
 			"Usage: balancer [serve] [FLAGS]", "--listen ADDR   HALLEY_LISTEN\n", "Where clients connect. Default: :8080.",
 			"--place auto|load|ip", "Default: auto.", "--timeout DURATION", "Default: 20s.", "--max-message-size BYTES   HALLEY_MAX_MESSAGE_SIZE",
 			"Default: 64KiB.", "--reuse   HALLEY_REUSE", "--join ADDR,...", "Secrets", "HALLEY_OORT_SECRET\n", "--config FILE   HALLEY_CONFIG",
-			"\nDURATION is like 1m30s or 500ms, or a number of milliseconds. BYTES is a number,\n", "Separate the entries of a list",
+			"\nDURATION is like 30d, 1m30s or 500ms. A bare number means milliseconds. BYTES is\n", "Separate the entries of a list",
 		}, []string{"--oort-secret", "--cluster-key"}},
 		{"help demo", []string{"Usage: balancer demo [FLAGS]", "--comets COUNT\n", "--listen ADDR   HALLEY_LISTEN"}, []string{"Secrets", "--config", "HALLEY_COMETS", "DURATION", "BYTES", "entries of a list", "SWITCH"}},
 		{"config --help", []string{"--check FILE", "--example"}, []string{"HALLEY_CHECK"}},

@@ -74,6 +74,11 @@ func (r *Report) Lint(setting string, check func(value string) error) {
 	}
 }
 
+// Warn reports something that is allowed, but that the user may not intend.
+func (r *Report) Warn(text string) {
+	r.settings.tolerated = append(r.settings.tolerated, errors.New(text))
+}
+
 // Required reports a setting that has no value, with what it is needed for.
 func (r *Report) Required(setting, what string) {
 	if !r.settings.isUnreadable(setting) {

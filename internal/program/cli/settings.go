@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,11 +20,13 @@ type Settings struct {
 	borrowings []borrowing
 
 	// written by load
-	file             string  // the YAML file, "" for none
-	sourceUnreadable bool    // the file, or the rest of the command line, could not be read at all
-	argsAmbiguous    bool    // the flags could not be told from the arguments
-	strict           bool    // see source
-	tolerated        []error // printed as warnings: doubts, and mistakes that only count if strict
+	file             string    // the YAML file, "" for none
+	sourceUnreadable bool      // the file, or the rest of the command line, could not be read at all
+	argsAmbiguous    bool      // the flags could not be told from the arguments
+	strict           bool      // see source
+	noBreakSpace     error     // in the file: one more mistake if there are others, and otherwise a warning
+	fileOwner        *Settings // see source
+	tolerated        []error   // printed as warnings: doubts, and mistakes that only count if strict
 }
 
 // Setting is one declared setting.
@@ -44,7 +47,8 @@ type Setting struct {
 	file        bool // its values name files to read
 	creates     bool // its value names a file that the program makes
 
-	typical time.Duration // the order of magnitude of a duration; 0 if there is none
+	typical time.Duration // the order of magnitude of a duration, or 0
+	form    string        // see Setting.Form
 
 	reloads bool // set by MarkReloadable
 	borrows bool // set by Borrow: only the variable of the first name is this program's
@@ -73,6 +77,12 @@ func (set *Setting) NoEnv() *Setting {
 // list are separated by commas.
 func (set *Setting) Example(value string) *Setting {
 	set.sample, set.active = value, true
+	return set
+}
+
+// Form says how to write a value, for the error about a YAML mapping in its place.
+func (set *Setting) Form(advice string) *Setting {
+	set.form = advice
 	return set
 }
 
@@ -152,6 +162,11 @@ func (s *Settings) Bytes(p *int, name, usage string) *Setting {
 // Duration declares a duration.
 func (s *Settings) Duration(p *time.Duration, name, usage string) *Setting {
 	return declareValue(s, p, name, "DURATION", usage, units.ParseDuration, time.Duration.String).Typical(*p)
+}
+
+// Seconds declares a duration in whole seconds, for which a bare number means seconds.
+func (s *Settings) Seconds(p *int, name, usage string) *Setting {
+	return declareValue(s, p, name, "SECONDS", usage, parseSeconds, strconv.Itoa)
 }
 
 // Enum declares a choice of words, which are not case-sensitive.
@@ -269,6 +284,9 @@ func (s *Settings) Source(name string) string {
 	}
 	return name
 }
+
+// IsGiven reports whether a flag, a variable or the file has set a setting, even to its default.
+func (s *Settings) IsGiven(name string) bool { return s.mustFind(name).from.label != "" }
 
 // Untrimmed returns the variable of a setting with the white space or mark that was removed from it, or "" if none was.
 // Earlier releases take that for the secret, so a node needs it as a second secret to work with them.

@@ -5,6 +5,9 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/internal/units"
 )
 
 func parseString(text string) (string, error) { return text, nil }
@@ -23,6 +26,17 @@ func parseInt(text string) (int, error) {
 		return 0, fmt.Errorf("%q is not an integer", text)
 	}
 	return v, nil
+}
+
+func parseSeconds(text string) (int, error) {
+	if n, err := strconv.Atoi(text); err == nil {
+		return n, nil
+	}
+	d, err := units.ParseDurationWithUnit(text)
+	if err != nil || d%time.Second != 0 || d.Abs()/time.Second > math.MaxInt32 {
+		return 0, fmt.Errorf("%q is not a duration in whole seconds, like 3600 or 30d", text)
+	}
+	return int(d / time.Second), nil
 }
 
 // parseFloat accepts finite numbers.

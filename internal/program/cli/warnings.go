@@ -6,10 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/units"
 )
 
-// Typical gives the order of magnitude of a duration whose default does not show it, because it is 0. A bare number
-// far below that causes a warning.
+// Typical gives the order of magnitude of a duration whose default does not show it, because it is 0. It decides
+// which bare numbers cause a warning.
 func (set *Setting) Typical(d time.Duration) *Setting {
 	set.typical = d
 	return set
@@ -22,8 +26,9 @@ func (s *Settings) Warnings() (all []string) {
 		all = append(all, err.Error())
 	}
 	for _, set := range s.list {
-		if n, err := strconv.ParseInt(strings.TrimSpace(set.written), 10, 64); err == nil && looksLikeSeconds(n, set.typical) {
-			all = append(all, fmt.Sprintf("%s: %d without a unit is milliseconds; write %[2]ds for seconds, or %[2]dms", set.from.label, n))
+		n, err := strconv.ParseInt(strings.TrimSpace(set.written), 10, 64)
+		if err == nil && set.unit == "DURATION" && mayMeanSeconds(n, set.typical) {
+			all = append(all, set.from.label+": "+describeBareNumber(n))
 		}
 	}
 	return all
@@ -39,15 +44,38 @@ func (s *Settings) warnUnlessStrict(err error) error {
 	return nil
 }
 
-// looksLikeSeconds reports whether n milliseconds are implausibly short for a setting with this usual value.
-func looksLikeSeconds(n int64, usual time.Duration) bool {
+// mayMeanSeconds reports whether seconds are a plausible reading of a bare number, for a setting with this usual value.
+func mayMeanSeconds(n int64, usual time.Duration) bool {
+	const minute, day, century = 60, 24 * 3600, 100 * 365 * 24 * 3600
 	switch {
-	case n <= 0 || usual < time.Second:
+	case n <= 0:
 		return false
-	case n%1000 == 0 && usual < time.Hour:
-		return false // whole seconds, as CometD's options have them
+	case usual >= time.Hour: // retention and the like, which others measure in seconds
+		return n <= century
+	case n%1000 == 0: // whole seconds, as CometD's options have them
+		return false
+	case usual >= 10*time.Second: // a timeout, which may be set very high to turn it off
+		return n <= 30*day
 	}
-	return n <= 60 || n <= usual.Milliseconds()/100
+	return n <= max(minute, 100*int64(usual/time.Second))
+}
+
+// describeBareNumber says what a number without a unit means, and how to write each of its readings.
+func describeBareNumber(n int64) string {
+	taken, meant := time.Duration(n)*time.Millisecond, time.Duration(n)*time.Second
+	return fmt.Sprintf("%d without a unit is milliseconds, so this is %s; write %s for %s, or %s to keep the value",
+		n, units.DurationInWords(taken), units.FormatDuration(meant), units.DurationInWords(meant), units.FormatDuration(taken))
+}
+
+// LogWarnings writes the warnings about a server's settings to its log. If the log would leave them out, it prints them.
+func (c Call) LogWarnings(log *zap.Logger) {
+	for _, text := range c.warnings {
+		if log.Core().Enabled(zap.WarnLevel) {
+			log.Warn("settings applied with warnings", zap.String("warning", text))
+		} else {
+			c.warn(text)
+		}
+	}
 }
 
 // Sister is another program that often runs in the same environment.
@@ -69,11 +97,11 @@ var composeVariables = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAG
 // warnUnusedEnvVars warns about variables that look like settings but that the program does not read: those with
 // almost the name of a known one, and settings of its sister. These are not errors, since programs may
 // share the environment.
-func (p *Program) warnUnusedEnvVars(command string, call Call) {
+func (p *Program) warnUnusedEnvVars(command string, call Call, warn func(string)) {
 	if len(call.Environ) == 0 {
 		return
 	}
-	warn, known := p.warningPrinter(command, call), p.Variables()
+	known := p.Variables()
 	var sisters []string
 	for _, v := range call.Environ {
 		name, value, _ := strings.Cut(v, "=")

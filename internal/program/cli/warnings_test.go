@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-func TestLooksLikeSeconds(t *testing.T) {
+func TestMayMeanSeconds(t *testing.T) {
 	t.Parallel()
-	const year = 365 * 24 * time.Hour
+	const day, year = 24 * time.Hour, 365 * 24 * time.Hour
 	for _, c := range []struct {
 		n     int64
 		usual time.Duration
 		want  bool
 	}{
-		{30, 20 * time.Second, true}, {120, 20 * time.Second, true}, {5, time.Second, true}, {3600, 30 * time.Minute, true},
-		{31536000, year, true}, {63072000, year, true},
-		{0, time.Minute, false}, {-1, time.Minute, false}, {500, 20 * time.Second, false}, {30000, 20 * time.Second, false},
-		{2000, 5 * time.Minute, false}, {31536000000, year, false}, {50, 0, false}, {50, 100 * time.Millisecond, false},
+		{30, 20 * time.Second, true}, {600, 20 * time.Second, true}, {5, time.Second, true}, {300, 5 * time.Second, true},
+		{5, 0, true}, {2, 500 * time.Millisecond, true}, {3600, 30 * time.Minute, true}, {86400, 5 * time.Minute, true},
+		{604800, day, true}, {2592000, day, true}, {31536000, day, true}, {63072000, year, true},
+		{0, time.Minute, false}, {-1, time.Minute, false}, {30000, 20 * time.Second, false}, {2000, 5 * time.Minute, false},
+		{31536000000, year, false}, {250, 0, false}, {500, time.Second, false}, {997, 997 * time.Millisecond, false},
 	} {
-		if got := looksLikeSeconds(c.n, c.usual); got != c.want {
+		if got := mayMeanSeconds(c.n, c.usual); got != c.want {
 			t.Errorf("%d where %v is usual: %v", c.n, c.usual, got)
 		}
 	}
@@ -33,7 +34,14 @@ func TestWarningsAboutTheFile(t *testing.T) {
 		check      int
 	}{
 		{"timeout: 30ms\n---\n", "", ExitDone},
-		{"timeout: 30\n", ":1: timeout: 30 without a unit is milliseconds; write 30s for seconds, or 30ms", ExitDone},
+		{"timeout: 30\n", ":1: timeout: 30 without a unit is milliseconds, so this is 30 milliseconds; write 30s for 30 seconds, or 30ms", ExitDone},
+		{"most: 30\n", "", ExitDone},
+		{"", "halley.yaml: has no settings", ExitDone},
+		{"# timeout: 30s\n\n", "halley.yaml: has no settings", ExitDone},
+		{"---\n", "halley.yaml: has no settings", ExitDone},
+		{"{}\n", "", ExitDone},
+		{"most: 1 # a\u00a0comment\n", "", ExitDone},
+		{"join:\n\u00a0\u00a0- a:1\n", ":2: contains a no-break space", ExitDone},
 		{"most: 1\n---\n---\nreuse: true\n", ":4: only one YAML document", ExitFailed},
 		{"---\n# header\n---\nreuse: true\n", ":4: only one YAML document", ExitFailed},
 	} {
@@ -47,6 +55,26 @@ func TestWarningsAboutTheFile(t *testing.T) {
 		if status != c.check || !strings.Contains(said, c.want) {
 			t.Errorf("%q: the check has status %d: %s", c.text, status, said)
 		}
+	}
+}
+
+func TestErrorsNameANoBreakSpace(t *testing.T) {
+	t.Parallel()
+	for text, line := range map[string]string{
+		"reuse: true\ntimeout:\u00a030s\n":            ":2:",
+		"timeout:\u00a030s\nreuse: true\n":            ":1:",
+		"# a\u00a0comment\n\u00a0timeout: 30s\n":      ":2:",
+		"reuse: true\nmax-message-size: 1\u202fMiB\n": ":2:",
+	} {
+		var f fixture
+		status, _, said := f.run(t.Context(), nil, "config", "--check", write(t, "halley.yaml", text))
+		if status != ExitFailed || !strings.Contains(said, "halley.yaml"+line+" contains a no-break space") {
+			t.Errorf("%q: status %d: %s", text, status, said)
+		}
+	}
+	var f fixture
+	if _, _, said := f.run(t.Context(), nil, "--most\u00a03"); !strings.Contains(said, `(\u00a0 is a no-break space)`) {
+		t.Errorf("in a flag: %s", said)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -31,9 +32,15 @@ func (s *Settings) readFile(path string) (map[string]rawValue, error) {
 		}
 		return nil, mistakeAt(position{path, 1}, "", err)
 	}
+	if space := charset.FindNoBreakSpace(data); space != nil {
+		s.noBreakSpace = mistakeAt(linePosition(path, space.Line), "", errors.New(space.Why))
+	}
 	file, err := parser.ParseBytes(data, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		return nil, yamlSyntaxError(path, err)
+	}
+	if !slices.ContainsFunc(file.Docs, func(doc *ast.DocumentNode) bool { return doc.Body != nil }) {
+		s.tolerated = append(s.tolerated, fmt.Errorf("%s: has no settings, so the defaults apply; if that is intended, write {} into it", path))
 	}
 	found := make(map[string]rawValue)
 	var errs []error
@@ -61,6 +68,9 @@ func (s *Settings) readFile(path string) (map[string]rawValue, error) {
 				continue
 			}
 			lines[name] = here.line
+			if isOwnersKey := s.find(name) == nil && s.fileOwner != nil && s.fileOwner.find(name) != nil; isOwnersKey {
+				continue
+			}
 			if err := s.checkFileKey(key); err != nil {
 				errs = append(errs, mistakeAt(here, name, err))
 				continue
@@ -96,7 +106,7 @@ func yamlValue(value ast.Node, path string, here position, key string, set *Sett
 	list, ok := value.(*ast.SequenceNode)
 	if !ok {
 		var text string
-		text, g.err = scalarText(value)
+		text, g.err = set.scalarText(value)
 		g.texts = []string{text}
 		return g
 	}
@@ -107,7 +117,7 @@ func yamlValue(value ast.Node, path string, here position, key string, set *Sett
 	var errs []error
 	for _, entry := range list.Values {
 		there := nodePosition(path, entry).withKey(key)
-		text, err := scalarText(entry)
+		text, err := set.scalarText(entry)
 		if t := entry.GetToken(); t.Type == token.NullType && t.Value == "null" {
 			text, err = t.Value, nil // keep a literal null as a word: it is a valid origin
 		}
@@ -129,7 +139,7 @@ func yamlValue(value ast.Node, path string, here position, key string, set *Sett
 
 // printableKey returns a key for a message, which must stay on one line.
 func printableKey(key string) string {
-	if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) }) {
+	if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(key)
 	}
 	return key
@@ -137,7 +147,7 @@ func printableKey(key string) string {
 
 // scalarText returns a value as it is written, so that each kind of setting can parse it: 010 stays
 // 010.
-func scalarText(n ast.Node) (string, error) {
+func (set *Setting) scalarText(n ast.Node) (string, error) {
 	switch n := n.(type) {
 	case *ast.StringNode:
 		return n.Value, nil
@@ -147,6 +157,8 @@ func scalarText(n ast.Node) (string, error) {
 		return n.GetToken().Value, nil
 	case *ast.NullNode:
 		return "", errors.New("has no value")
+	case *ast.MappingNode, *ast.MappingValueNode:
+		return "", errors.New("must be a single value, not a mapping; " + cmp.Or(set.form, "put a value that contains a colon and a space in quotes"))
 	}
 	return "", errors.New("must be a single value")
 }

@@ -7,7 +7,6 @@ package startup
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"runtime"
 	"strings"
@@ -101,7 +100,7 @@ func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
 	s.String(&c.Name, "browser-cookie-name", "NAME", "Name of the browser cookie, which identifies a browser and keeps it on its server.")
 	s.String(&c.Domain, "browser-cookie-domain", "DOMAIN", "Domain of the cookie. If empty, the cookie is sent only to the host that set it.")
 	s.String(&c.Path, "browser-cookie-path", "PATH", "Path of the cookie. Browsers send it with requests below this path.")
-	s.Int(&c.MaxAge, "browser-cookie-max-age", "SECONDS", "How long browsers keep the cookie. With a negative value, they keep it "+
+	s.Seconds(&c.MaxAge, "browser-cookie-max-age", "How long browsers keep the cookie. With a negative value, they keep it "+
 		"until they are closed.")
 	s.Bool(&c.Secure, "browser-cookie-secure", "Send the cookie over TLS only (Secure).")
 	s.Bool(&c.HTTPOnly, "browser-cookie-http-only", "Hide the cookie from scripts (HttpOnly).")
@@ -274,9 +273,10 @@ func LintPath(path string) error {
 	return nil
 }
 
-// Log returns the log of a program, and writes a first line that identifies the build.
-func (s *Settings) Log(w io.Writer, program string) (*zap.Logger, zap.AtomicLevel) {
-	log, level := cli.NewLoggerAt(w, *s.LogLevel, *s.LogFormat)
+// Log returns the log of a program, and writes a first line that identifies the build, and the warnings about its settings.
+func (s *Settings) Log(call cli.Call, program string) (*zap.Logger, zap.AtomicLevel) {
+	log, level := cli.NewLoggerAt(call.Stderr, *s.LogLevel, *s.LogFormat)
 	log.Info("starting", zap.String("program", program), zap.String("version", cli.Version()), zap.String("goversion", runtime.Version()))
+	call.LogWarnings(log)
 	return log, level
 }
