@@ -122,8 +122,9 @@ func (s *Server) emptyLargestQueues() (shed []shedQueue) {
 		return nil // another publisher has made room
 	}
 	var queues queuesBySize
+	now := time.Now()
 	for _, session := range s.sessions.clientSessions() {
-		if memory := session.meteredMemory(); memory > 0 {
+		if memory := session.weighQueue(now); memory > 0 {
 			queues = append(queues, sizedQueue{session, memory})
 		}
 	}
@@ -140,21 +141,27 @@ func (s *Server) emptyLargestQueues() (shed []shedQueue) {
 		if dropped > 0 {
 			shed = append(shed, shedQueue{session: largest, dropped: dropped})
 		}
-		if memory := largest.meteredMemory(); memory > 0 {
+		if memory := largest.weighQueue(now); memory > 0 {
 			heap.Push(&queues, sizedQueue{largest, memory})
 		}
 	}
 	return shed
 }
 
-// meteredMemory returns the size of the session's queue, or 0 if emptying it would free nothing.
-func (s *session) meteredMemory() int {
+// fullWeightAfter is how long a queue's oldest message must have waited for the queue to count with its whole size.
+const fullWeightAfter = time.Second
+
+// weighQueue returns the size by which the session's queue is ranked, or 0 if emptying it would free nothing. A queue that
+// has only just filled counts less, because after a large broadcast the prompt clients would be the largest.
+func (s *session) weighQueue(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.mailbox.Metered() {
 		return 0
 	}
-	return s.queueMemoryLocked()
+	waited := time.Duration(now.UnixNano() - s.mailbox.All()[0].created)
+	weight := float64(min(max(waited, time.Millisecond), fullWeightAfter)) / float64(fullWeightAfter)
+	return 1 + int(weight*float64(s.queueMemoryLocked()))
 }
 
 // trimQueue removes the messages without which the session can go on: those that are kept only for resending, or, with

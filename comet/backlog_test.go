@@ -89,6 +89,29 @@ func TestLargestQueuesGiveWayFirst(t *testing.T) {
 	})
 }
 
+// For a moment, each subscriber of a large broadcast has a larger queue than any stalled client.
+func TestLargeBroadcastCutsStalledClientsFirst(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, totalOf(1<<20))
+		for range 49 {
+			f.deliver(f.connected(), 1, 10_000)
+		}
+		var prompt []string
+		for range 5 {
+			prompt = append(prompt, f.connected("/news"))
+		}
+		time.Sleep(100 * time.Millisecond)
+		publish(f, f.connected(), "/news", `"`+strings.Repeat("z", 50_000)+`"`)
+		for _, id := range prompt {
+			mustHold(t, f.post(id, connectBody), `"data":"zzz`, `"successful":true`)
+		}
+		if f.cutsBy(DropTotalBytes) == 0 {
+			t.Error("nobody was cut")
+		}
+	})
+}
+
 // A publish makes room too, and a listener that hears of the cut may publish in turn.
 func TestPublishMakesRoom(t *testing.T) {
 	t.Parallel()

@@ -38,7 +38,8 @@ type Config struct {
 	Interval time.Duration
 
 	// MaxInterval [max-interval] is how long a session lives without a connect, in addition to
-	// Interval. Default 10 s, as in CometD.
+	// Interval. Default 10 s, as in CometD. On a WebSocket it does not run while the reply to the last connect waits to be
+	// written. After that, the client gets WriteTimeout more for each 64 KiB that it has been sent, up to a minute.
 	MaxInterval time.Duration
 
 	// HalleyMaxInterval is a longer MaxInterval for sessions of Halley's own client, which needs 14 s to notice a

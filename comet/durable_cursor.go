@@ -181,11 +181,12 @@ func (s *session) confirmPositionsLocked(a connectRequest) bool {
 	return !f.broken
 }
 
-// dropStaleLocked removes what was queued before a pause or a rewind. A socket's writer may still give some back.
+// dropStaleLocked removes what was queued before a pause or a rewind. It waits for a socket's writer, which may still give
+// some back, and past whose lease nothing leaves.
 func (s *session) dropStaleLocked() {
-	if f := s.follower; f.stale {
+	if f := s.follower; f.stale && s.mailbox.Leased() == 0 {
 		s.mailbox.Remove(func(o *outgoing) bool { return o.marked || (o.replay && f.broken) })
-		f.stale = s.mailbox.Leased() > 0
+		f.stale = false
 	}
 }
 

@@ -151,6 +151,9 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 		return 0, 0, errSessionOver
 	}
 	s.connects++
+	if a.sock != nil {
+		a.sock.sentSinceConnect.Store(0)
+	}
 	first := s.state != StateConnected
 	s.state, s.via, s.handshakeSocket = state, a.via, nil
 	s.touchLocked()
@@ -257,7 +260,7 @@ func (s *session) hasExpired(now time.Time) (Drop, bool) {
 	case !s.deadline.IsZero() && s.drain == drainDone:
 		return DropLeaving, now.After(s.deadline)
 	case !s.deadline.IsZero():
-		return DropExpired, now.After(s.deadline)
+		return DropExpired, now.After(s.deadline) && now.After(s.deadline.Add(s.readingTimeLocked()))
 	case limit > 0 && now.Sub(s.lastMessageAt) > limit:
 		return DropProcessing, true
 	}

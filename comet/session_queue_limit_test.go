@@ -191,7 +191,7 @@ func TestSlowReaderKeepsItsSession(t *testing.T) {
 		t.Run(fmt.Sprint("meta-connect-deliver-only ", connectOnly), func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
-				const messages = 60
+				const messages = 60 // 3.6 MB, which take longer to read than maxReadingTime covers
 				f := start(t, func(c *Config) {
 					c.MetaConnectDeliverOnly = connectOnly
 					c.WebSocketPermessageDeflate = false
@@ -199,7 +199,7 @@ func TestSlowReaderKeepsItsSession(t *testing.T) {
 				c := f.ws().shake("/b")
 				f.deliver(c.id, messages, 60_000)
 				c.say(connectBody)
-				for got, replied := 0, false; got < messages || !replied; time.Sleep(1500 * time.Millisecond) {
+				for got, replied := 0, false; got < messages || !replied; time.Sleep(2 * time.Second) {
 					if frame := c.hear(); strings.Contains(frame, `"data"`) {
 						got++
 					} else {
@@ -209,13 +209,35 @@ func TestSlowReaderKeepsItsSession(t *testing.T) {
 				if f.Session(c.id) == nil {
 					t.Fatal("the session has expired while its client was reading")
 				}
-				time.Sleep(f.cfg.MaxInterval + 2*f.cfg.SweepPeriod)
+				time.Sleep(f.cfg.MaxInterval + maxReadingTime + 2*f.cfg.SweepPeriod)
 				if f.Session(c.id) != nil {
 					t.Error("the session lives on, although its client has read the reply and sends no connect")
 				}
 			})
 		})
 	}
+}
+
+// What the comet has written may wait in buffers that it cannot see. The session lasts until that can have been read.
+func TestSessionOutlastsWhatIsOnItsWay(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate = false })
+		behind, caughtUp := f.ws().shake(), f.ws().shake()
+		for _, c := range []*wsClient{behind, caughtUp} {
+			f.deliver(c.id, 4, 50_000) // three chunks, which the connection takes without its client
+		}
+		synctest.Wait()
+		caughtUp.say(`[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
+		time.Sleep(f.cfg.MaxInterval + 3*f.cfg.WriteTimeout - time.Second)
+		if f.Session(behind.id) == nil || f.Session(caughtUp.id) != nil {
+			t.Errorf("alive: %v and %v, want only the first", f.Session(behind.id) != nil, f.Session(caughtUp.id) != nil)
+		}
+		time.Sleep(3 * time.Second)
+		if f.Session(behind.id) != nil {
+			t.Error("the session outlasts the time for reading")
+		}
+	})
 }
 
 // A client that asks without listening is slowed down, not served without limit.

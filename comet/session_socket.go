@@ -165,3 +165,16 @@ func (s *session) extendWhileReplyWaits(now time.Time) {
 		s.deadline = now.Add(s.lifetimeLocked())
 	}
 }
+
+// maxReadingTime limits by how much readingTimeLocked prolongs the session of a client that has vanished.
+const maxReadingTime = time.Minute
+
+// readingTimeLocked returns how long the client may need for what its socket has been sent since its last connect, at the
+// slowest rate that the write timeout allows. Megabytes may wait in the buffers of the kernel and of proxies.
+func (s *session) readingTimeLocked() time.Duration {
+	if s.sock == nil || s.moved {
+		return 0
+	}
+	chunks := s.sock.sentSinceConnect.Load() / writeChunk
+	return time.Duration(min(float64(chunks)*float64(s.srv.cfg.WriteTimeout), float64(maxReadingTime)))
+}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -56,6 +57,8 @@ type socket struct {
 	hadSession     bool      // it has served a session, so what its upgrade says may be out of date
 	moving         bool      // see handleMovedClose
 	handshakes     int       // how many have come, up to freeHandshakes
+
+	sentSinceConnect atomic.Int64 // bytes; see session.readingTimeLocked
 
 	mu sync.Mutex
 	// guarded by mu

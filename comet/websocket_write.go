@@ -54,6 +54,7 @@ func (k *socket) Run() {
 		}
 		n, err := k.writeNext(f)
 		k.advanceWrite(f, n)
+		k.sentSinceConnect.Add(int64(n))
 		if err == nil {
 			if f.last && f.isEmpty() {
 				k.recycleWrite(f)

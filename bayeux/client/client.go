@@ -146,7 +146,7 @@ func (c *Client) ClientID() string {
 // Unsuccessful replies are not an error of Batch; see [Reply.Err]. Batches from one goroutine are
 // sent in the order of the calls. If the positions of [Config.Durable] enlarge a batch to more than 4 KiB, it is sent in
 // parts, one after the other. With [Config.Durable], a batch also waits until earlier subscribes and unsubscribes of the
-// same channels have been answered.
+// same channels have been answered, and one whose ctx has ended after it was sent still takes effect.
 //
 // After an error other than [ErrNoSession] and [ErrBusy], it is unknown what the server has done.
 // Nothing is ever sent twice.
@@ -160,9 +160,16 @@ func (c *Client) Batch(ctx context.Context, reqs []Request) ([]Reply, error) {
 		s = *c.session
 	}
 	c.mu.Unlock()
+	select {
+	case c.inFlight <- struct{}{}:
+	default:
+		c.positions.noteOutcome(s.requests, reqs, nil, ErrBusy)
+		return nil, ErrBusy
+	}
 	if t := c.positions.takeTurn(s.requests, reqs); t != nil {
 		return c.runBatchInTurn(ctx, new(s), t, reqs)
 	}
+	defer func() { <-c.inFlight }()
 	return c.runBatch(ctx, &s, reqs)
 }
 
@@ -176,12 +183,6 @@ func (c *Client) runBatch(ctx context.Context, s *session, reqs []Request) ([]Re
 }
 
 func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]Reply, error) {
-	select {
-	case c.inFlight <- struct{}{}:
-		defer func() { <-c.inFlight }()
-	default:
-		return nil, ErrBusy
-	}
 	if s.conn == nil {
 		return nil, ErrNoSession
 	}

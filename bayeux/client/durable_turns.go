@@ -77,8 +77,8 @@ func (p *positions) endTurn(r *requests, t *turn) {
 	close(t.done)
 }
 
-// runBatchInTurn runs a batch when its turn has come. Once the batch is sent, the turn lasts until the reply, even if ctx
-// ends and the caller stops waiting.
+// runBatchInTurn runs a batch when its turn has come, and then frees its place in inFlight. Once the batch is sent, the
+// turn lasts until the reply, even if ctx ends and the caller stops waiting.
 func (c *Client) runBatchInTurn(ctx context.Context, s *session, t *turn, reqs []Request) ([]Reply, error) {
 	reqs = slices.Clone(reqs) // the caller may reuse them
 	for i := range reqs {
@@ -88,6 +88,7 @@ func (c *Client) runBatchInTurn(ctx context.Context, s *session, t *turn, reqs [
 	var err error
 	go func() {
 		defer c.positions.endTurn(s.requests, t)
+		defer func() { <-c.inFlight }()
 		c.positions.awaitTurn(s.requests, t)
 		err = ctx.Err()
 		if err != nil {

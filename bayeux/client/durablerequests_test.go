@@ -253,3 +253,17 @@ func TestDurableRequestsOfOneNameKeepTheirOrder(t *testing.T) {
 		s.equal("messages and position", []any{r.told, r.Position("/d/x")}, "[[] 0]")
 	})
 }
+
+func TestDurableRequestsThatWaitAreBounded(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.network.SetLatency(100 * time.Millisecond)
+		r := s.run(s.application(func(*reader) {}, func(_ *reader, c *client.Config) { c.MaxInFlight = 2 }))
+		for range 2 {
+			go r.Subscribe(r.ctx, "/d/x")
+		}
+		synctest.Wait()
+		s.equal("a third request", r.Subscribe(r.ctx, "/d/x"), client.ErrBusy)
+		s.settle()
+		s.must(r.Subscribe(r.ctx, "/d/x"))
+	})
+}

@@ -35,6 +35,7 @@ func TestServeAndStatus(t *testing.T) {
 	if got := get(t, "http://"+ports.Admin+"/metrics"); !strings.Contains(got, "\nhalley_build_info{") {
 		t.Errorf("the metrics do not tell the version:\n%s", got)
 	}
+	await(t, "the log has begun", func() bool { return c.stderr.String() != "" })
 	if first, _, _ := strings.Cut(c.stderr.String(), "\n"); !strings.Contains(first, `"version":"`+cli.Version()+`"`) {
 		t.Errorf("the log begins with %s", first)
 	}

@@ -71,7 +71,7 @@ func declareServe(s *cli.Settings) *settings {
 		"--handshake-rate.")
 	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance automatically once the load has been uneven for this long, while "+
 		"no server is draining, joining or leaving. A client that moves misses messages on channels that are not durable. 0 "+
-		"disables automatic rebalancing.")
+		"disables automatic rebalancing.").Typical(5 * time.Minute)
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Created()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")
 	s.Duration(&set.stopDelay, "stop-delay", "How long to keep serving after SIGTERM while /readyz responds with 503, so that a "+

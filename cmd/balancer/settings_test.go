@@ -377,6 +377,8 @@ func TestCheckExplainsHowToWriteAServer(t *testing.T) {
 	const form = `not a mapping; write a server as "http://host:8080 name=a weight=2"; only comets-file takes mappings`
 	for settings, want := range map[string]string{
 		"comets:\n  - url: http://a:8080\n    weight: 2\n":                    form,
+		"comets: [http://a:8080]\nrebalance-after: 300\n":                     "write 5m for 5 minutes",
+		"comets-file: " + write("bad.yaml", "-\u00a0http://a:8080\n") + "\n":  "2 mistakes",
 		"comets: {url: http://a:8080}\n":                                      form,
 		"comets: [http://host:8080 name=a weight=2]\n":                        "no mistakes",
 		"comets-file: " + write("list.yaml", "-\u00a0http://a:8080\n") + "\n": "line 1: contains a no-break space",

@@ -82,6 +82,9 @@ func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, er
 
 // fitQueuesIntoMemory lowers the default of max-total-queue-bytes to half of the memory limit, but not below one full queue.
 func (s *settings) fitQueuesIntoMemory(limit int64, log *zap.Logger) {
+	if isTooLarge := int64(s.comet.MaxTotalQueueBytes) > limit; isTooLarge && s.Source.IsGiven("max-total-queue-bytes") {
+		log.Warn("max-total-queue-bytes exceeds the memory limit, so slow clients can get this comet killed", zap.Int64("memory_limit", limit))
+	}
 	fitting := max(limit/2, int64(s.comet.MaxQueueBytes))
 	if s.Source.IsGiven("max-total-queue-bytes") || fitting >= int64(s.comet.MaxTotalQueueBytes) {
 		return

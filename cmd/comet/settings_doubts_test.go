@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -101,9 +102,10 @@ func TestQueuesFitIntoTheMemoryLimit(t *testing.T) {
 		{"--max-queue-bytes=300MiB", 512 << 20, 300 << 20},
 	} {
 		set := loaded(t, strings.Fields(c.flags)...)
-		set.fitQueuesIntoMemory(c.limit, zap.NewNop())
-		if got := int64(set.comet.MaxTotalQueueBytes); got != c.want {
-			t.Errorf("%+v: got %d", c, got)
+		core, warnings := observer.New(zap.WarnLevel)
+		set.fitQueuesIntoMemory(c.limit, zap.New(core))
+		if got := int64(set.comet.MaxTotalQueueBytes); got != c.want || (warnings.Len() > 0) != (got > c.limit) {
+			t.Errorf("%+v: got %d, and %d warnings", c, got, warnings.Len())
 		}
 	}
 }

@@ -211,11 +211,11 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within a week."
 
       - alert: HalleyFilesRunOut
-        expr: process_open_fds / process_max_fds > 0.9 and on (job, instance) halley_build_info
+        expr: (process_open_fds / process_max_fds > 0.9 or process_max_fds - process_open_fds < 120) and on (job, instance) halley_build_info
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has used 90 % of its open file limit."
+          summary: "{{ $labels.instance }} is near its limit on open files."
 
       - alert: HalleyBalancerRunsShort
         expr: increase(halley_balancer_shortages_total[5m]) > 0

@@ -272,6 +272,12 @@ tests:
         values: 1000x60
       - series: halley_build_info{job="halley",instance="a",version="1"}
         values: 1x60
+      - series: process_open_fds{job="halley",instance="small"}
+        values: 100x9 156x19 100x30
+      - series: process_max_fds{job="halley",instance="small"}
+        values: 256x60
+      - series: halley_build_info{job="halley",instance="small",version="1"}
+        values: 1x60
       - series: process_open_fds{job="other"}
         values: 999x60
       - series: process_max_fds{job="other"}
@@ -282,7 +288,9 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a has used 90 % of its open file limit."}
+            exp_annotations: {summary: "a is near its limit on open files."}
+          - exp_labels: {job: halley, instance: small, severity: warning}
+            exp_annotations: {summary: "small is near its limit on open files."}
       - {alertname: HalleyFilesRunOut, eval_time: 45m}
 
   - interval: 1m

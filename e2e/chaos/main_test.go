@@ -111,3 +111,21 @@ func (r *run) report(t *testing.T) *chaos.Report {
 	}
 	return &report
 }
+
+// expect is --expect for a run that the test has ended, which would fail with that flag.
+func expect(t *testing.T, r *chaos.Report, conditions ...string) {
+	t.Helper()
+	var all []chaos.Expectation
+	for _, text := range conditions {
+		e, err := chaos.ParseExpectation(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, e)
+	}
+	complete := *r
+	complete.Interrupted = false
+	if err := complete.Verdict(all); err != nil {
+		t.Error(err)
+	}
+}

@@ -60,8 +60,7 @@ func TestFaultsOverTLS(t *testing.T) {
 			second, third := comet("comet-2"), comet("comet-3")
 			front.Takes(second.Name)
 			front.Takes(third.Name)
-			audit := begin(t, url, "--ca-file", authority.File, "--duration", "10m",
-				"--expect", "absent=0, hit>0, away=0, doubled=0, overtaken=0, stray=0, missed<25%")
+			audit := begin(t, url, "--ca-file", authority.File, "--duration", "10m")
 			audit.entered(t)
 			drain(t, front, "drain", first.Name)
 			hear(t, all, "after the drain", 2)
@@ -90,6 +89,7 @@ func TestFaultsOverTLS(t *testing.T) {
 
 			audit.Signal(syscall.SIGINT)
 			r := audit.report(t)
+			expect(t, r, "absent=0", "hit>0", "away=0", "doubled=0", "overtaken=0", "stray=0", "missed<25%")
 			for _, g := range r.Total.Groups {
 				if g.Hit == 0 {
 					t.Errorf("%s: no client was hit", g.Transport)

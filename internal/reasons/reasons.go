@@ -16,7 +16,7 @@ var sentences = map[string]string{
 	"undrained":            "Its drain has ended.",
 	"at_limit":             "It has reached a limit of this balancer.",
 	"denies_handshakes":    "It accepts no new sessions.",
-	"session_limit":        "It has as many sessions as it allows.",
+	"session_limit":        "It has reached its max-sessions, or is near its limit on open files.",
 	"room_again":           "It has room again.",
 	"superseded":           "A newer process has its name.",
 	"replaced":             "Another comet has its address.",

@@ -5,9 +5,6 @@ import (
 	"slices"
 )
 
-// All returns the messages that are not confirmed. It is for consistency checks.
-func (b *Mailbox[M, L]) All() L { return b.items }
-
 // Check returns an error if the cursors and counts contradict each other or the messages. It is for tests.
 func (b *Mailbox[M, L]) Check() error {
 	var l ledger

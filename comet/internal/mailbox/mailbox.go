@@ -61,6 +61,9 @@ func (b *Mailbox[M, L]) Flush() bool {
 // Len returns the number of messages that are not confirmed.
 func (b *Mailbox[M, L]) Len() int { return len(b.items) }
 
+// All returns the messages that are not confirmed. The slice is valid until the mailbox changes.
+func (b *Mailbox[M, L]) All() L { return b.items }
+
 // Bytes returns the size of the messages that are not confirmed.
 func (b *Mailbox[M, L]) Bytes() int { return b.bytes }
 

@@ -81,22 +81,18 @@ func (r *run) arrive(ctx context.Context, c *client) {
 	c.Disconnect(r.ctx, networkDelay)
 }
 
-// awaitMessage listens until a message arrives or the time is up, and reconnects like any other client. If nothing arrives, it
-// returns how many messages the client should have received since it last connected. In a run with few messages that may be none.
+// awaitMessage listens until a message arrives, and reconnects like any other client. If it gives up or its time is over, it
+// returns how many messages others have received meanwhile. In a run with few messages that may be none.
 func (c *client) awaitMessage() (owed int) {
-	for {
-		since := c.run.now()
+	since := c.run.now()
+	for isIn := true; isIn && !c.hasHeard; {
 		failed := c.listenForMessage()
-		if c.hasHeard {
-			return 0
-		}
-		if c.ctx.Err() != nil {
-			return c.room.countReceivedBetween(since+transitMargin, c.run.now()-max(transitMargin, c.run.cfg.Late))
-		}
-		if !c.tryToGetIn(c.planArrivalRetry(failed)) {
-			return 0 // the arrivals after it tell whether clients can get in
-		}
+		isIn = failed == nil || (c.ctx.Err() == nil && c.tryToGetIn(c.planArrivalRetry(failed)))
 	}
+	if c.hasHeard {
+		return 0
+	}
+	return c.room.countReceivedBetween(since+transitMargin, c.run.now()-max(transitMargin, c.run.cfg.Late))
 }
 
 // listenForMessage returns when a message has arrived, or with the reason for which none can.

@@ -133,6 +133,9 @@ func (r *Report) headline() string {
 		return strings.ToUpper(err.Error()[:1]) + err.Error()[1:]
 	}
 	parts := []string{"The longest silence was " + formatMillis(r.Total.Silence.Max)}
+	if absent := r.Clients - r.Connected; absent > 0 {
+		parts = append(parts, fmt.Sprintf("%s of %s could not connect", formatNumber(absent), countNoun(r.Clients, "client")))
+	}
 	if r.Total.Away > 0 {
 		parts = append(parts, fmt.Sprintf("%s of %s did not come back", formatNumber(r.Total.Away), countNoun(r.Connected, "client")))
 	}

@@ -269,18 +269,28 @@ func (s *service) expireSessions() {
 	}
 }
 
-// An arrival that loses its session before its first message comes back, and is judged by its new session.
-func TestArrivalIsJudgedAfterItHasReconnected(t *testing.T) {
+// An arrival that loses its session before its first message comes back, and fails only if no session brings one.
+func TestArrivalsAreJudgedAcrossTheirSessions(t *testing.T) {
 	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		s := newService(t, time.Millisecond)
-		s.cfg.Arrivals = 0.1
-		var newest atomic.Pointer[comet.Session]
-		s.server.AddSessionListener(comet.SessionListener{Added: func(session *comet.Session, _ *comet.Message) { newest.Store(session) }})
-		s.at(5*time.Second, s.deafenNewSessions)
-		s.at(12*time.Second, func() { newest.Load().Expire() })
-		s.expect(s.mustRun(), "arrivals.failed=1, hit=0")
-	})
+	for isDeaf, want := range map[bool]string{true: "arrivals.failed=1", false: "arrivals.failed=0"} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				s := newService(t, time.Millisecond)
+				s.cfg.Arrivals = 0.1
+				s.at(5*time.Second, func() {
+					var sessions atomic.Int32
+					s.server.AddSessionListener(comet.SessionListener{Added: func(session *comet.Session, _ *comet.Message) {
+						if isDeaf || sessions.Add(1) <= 3 {
+							session.AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { return false }})
+							time.AfterFunc(1500*time.Millisecond, session.Expire)
+						}
+					}})
+				})
+				s.expect(s.mustRun(), want+", arrivals.retried=0, hit=0")
+			})
+		})
+	}
 }
 
 func TestInterruptedRunMeetsNoExpectation(t *testing.T) {

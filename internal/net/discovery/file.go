@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/goccy/go-yaml"
+
 	"github.com/halleycomet/halley/internal/files/charset"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/files/yamlfile"
@@ -94,7 +96,7 @@ func parseLines(data []byte) (list []Entry, warnings []error, err error) {
 func parseSequence(data []byte) (list []Entry, warnings []error, err error) {
 	var items []item
 	if err := yamlfile.Decode(data, &items); err != nil {
-		return nil, nil, fmt.Errorf("YAML: %w", err)
+		return nil, nil, errors.New("YAML: " + yaml.FormatError(err, false, false)) // without the excerpt, which takes several lines
 	}
 	var g entryList
 	var errs []error

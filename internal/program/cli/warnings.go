@@ -52,12 +52,12 @@ func mayMeanSeconds(n int64, usual time.Duration) bool {
 		return false
 	case usual >= time.Hour: // retention and the like, which others measure in seconds
 		return n <= century
-	case n%1000 == 0: // whole seconds, as CometD's options have them
+	case n%1000 == 0 && n%day != 0: // whole seconds, as CometD's options have them
 		return false
 	case usual >= 10*time.Second: // a timeout, which may be set very high to turn it off
 		return n <= 30*day
 	}
-	return n <= max(minute, 100*int64(usual/time.Second))
+	return n <= max(minute, 2*minute*int64(usual/time.Second))
 }
 
 // describeBareNumber says what a number without a unit means, and how to write each of its readings.

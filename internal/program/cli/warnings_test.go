@@ -15,7 +15,8 @@ func TestMayMeanSeconds(t *testing.T) {
 		usual time.Duration
 		want  bool
 	}{
-		{30, 20 * time.Second, true}, {600, 20 * time.Second, true}, {5, time.Second, true}, {300, 5 * time.Second, true},
+		{30, 20 * time.Second, true}, {600, 20 * time.Second, true}, {5, time.Second, true}, {600, 5 * time.Second, true},
+		{2592000, time.Minute, true},
 		{5, 0, true}, {2, 500 * time.Millisecond, true}, {3600, 30 * time.Minute, true}, {86400, 5 * time.Minute, true},
 		{604800, day, true}, {2592000, day, true}, {31536000, day, true}, {63072000, year, true},
 		{0, time.Minute, false}, {-1, time.Minute, false}, {30000, 20 * time.Second, false}, {2000, 5 * time.Minute, false},
