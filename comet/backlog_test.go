@@ -161,6 +161,98 @@ func TestLargestQueueIsDropped(t *testing.T) {
 	})
 }
 
+// Acknowledgements promise delivery, so even with FullQueueDrop their session ends rather than going on with a hole.
+func TestLargestQueueWithAcknowledgementsIsCut(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) {
+			totalOf(1 << 20)(c)
+			c.FullQueue = FullQueueDrop
+		})
+		largest := f.acking()
+		f.deliver(largest, 40, 10_000)
+		f.deliver(f.connected(), 20, 10_000)
+		mustHold(t, f.post(largest, acked(1, "")), "402::session_unknown")
+	})
+}
+
+// Appends and answers grow without a publish that would make room for them, so the sweep does.
+func TestSweepMakesRoom(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const limit = 1 << 20
+		f := start(t, totalOf(limit))
+		f.deliver(f.connected(), 45, 10_000)
+		if !f.Server.backlog.appends.reserve(limit / 4) {
+			t.Fatal("the queue has left no room for appends")
+		}
+		defer f.Server.backlog.appends.release(limit / 4)
+		time.Sleep(2 * f.cfg.SweepPeriod)
+		if total, cuts := f.Server.backlog.total(), f.cutsBy(DropTotalBytes); total > limit || cuts != 1 {
+			t.Errorf("%d bytes are held after %v cuts, want at most %d after 1", total, cuts, limit)
+		}
+	})
+}
+
+// Sessions with an outgoing extension get copies of their own, so the total must hold in the middle of one broadcast.
+func TestCopiesForExtensionsStayWithinTheTotal(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const limit = 256 << 10
+		f := start(t, totalOf(limit))
+		var peak int64
+		for range 20 {
+			f.Session(f.connected("/b")).AddExtension(Extension{Outgoing: func(_ *Session, m *Message) bool {
+				if m.Channel == "/b" {
+					peak = max(peak, f.Server.backlog.total())
+				}
+				return true
+			}})
+		}
+		if err := f.channel("/b").Publish(nil, strings.Repeat("z", 30_000)); err != nil {
+			t.Fatal(err)
+		}
+		if peak < limit/2 || peak > limit {
+			t.Errorf("up to %d bytes were held, want between %d and %d", peak, limit/2, limit)
+		}
+	})
+}
+
+// While the store is down, the messages of all publishers together wait in a quarter of the total.
+func TestAppendsStayWithinTheirShare(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const limit, publishers, fitting = 1 << 20, 10, 4
+		log := memstore.New()
+		f := start(t, func(c *Config) {
+			totalOf(limit)(c)
+			c.DurableChannels = []string{"/d"}
+			c.Store = log.Conn()
+		})
+		synctest.Wait()
+		log.SetDown(true)
+		for range publishers {
+			f.ws().shake().say(`[{"channel":"/d","clientId":"%","data":"` + strings.Repeat("z", 60_000) + `"}]`)
+		}
+		synctest.Wait()
+		log.SetDown(false)
+		synctest.Wait()
+		if n := len(log.Records()); n != fitting {
+			t.Errorf("%d messages have waited for the store, want %d", n, fitting)
+		}
+	})
+}
+
+// An answer that is larger than the whole share of the answers is sent, if it is the only one.
+func TestOneAnswerAlwaysFits(t *testing.T) {
+	t.Parallel()
+	var share allowance
+	share.max = 100
+	if first, second := share.reserve(150), share.reserve(1); !first || second || share.used.Load() != 150 {
+		t.Errorf("got %v and %v with %d bytes in use, want true and false with 150", first, second, share.used.Load())
+	}
+}
+
 // A link has its own limits. It is not cut for the total, and takes no room from clients.
 func TestLinksDoNotCount(t *testing.T) {
 	t.Parallel()

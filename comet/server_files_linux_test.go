@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -65,11 +66,48 @@ func TestNearTheFileLimitOnlyNewSessionsAreRefused(t *testing.T) {
 			if code := silent.closed(); code != int(wsframe.TryLater) {
 				t.Errorf("the socket without a session was closed with %d", code)
 			}
+			synctest.Wait() // until the sweep has ended, and what it has closed is closed
+			member.say(handshakeBody)
+			mustHold(t, member.hear(), fullReply)
+			synctest.Wait()
 			publish(f, poller, "/b", 1)
 			mustBe(t, member.hear(), `[{"channel":"/b","data":1}]`)
 
 			free()
 			f.ws().shake()
+		})
+	})
+}
+
+// The last files are kept for links, and a local session needs none.
+func TestNearTheFileLimitLinksAndLocalSessionsAreAccepted(t *testing.T) {
+	withFewFiles(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
+			f, _ := startCloud(t, nil)
+			defer openFilesUpTo(t, filesForSessions(testFileLimit))()
+			mustHold(t, f.request("POST", "/cometd", handshakeBody).body, fullReply)
+			mustHold(t, f.request("POST", "/cometd", peerHandshake).body, `"successful":true`)
+			if err := f.NewLocalSession().Handshake(""); err != nil {
+				t.Errorf("a local session was refused: %v", err)
+			}
+		})
+	})
+}
+
+// A socket without a session is closed only while files are short, and only after it has had time for a handshake.
+func TestSocketsWithoutASessionAreNotClosedEarly(t *testing.T) {
+	withFewFiles(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
+			f := start(t, nil)
+			patient := f.ws()
+			time.Sleep(2 * unusedAfter)
+			patient.shake()
+
+			free := openFilesUpTo(t, filesForSessions(testFileLimit))
+			recent := f.ws()
+			time.Sleep(unusedAfter * 3 / 4)
+			free()
+			recent.shake()
 		})
 	})
 }

@@ -184,6 +184,25 @@ func TestBurstOfSmallMessagesBetweenTwoPolls(t *testing.T) {
 	}
 }
 
+// The total does not bound the queues of links and local sessions, so their messages are counted even without MaxQueue.
+func TestLinksAndLocalSessionsKeepALimitOnMessages(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		local := f.NewLocalSession()
+		if err := local.Handshake(""); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := (*session)(local.Session()).queueLimits(); got != usualQueueLength {
+			t.Errorf("a local session may have %d messages, want %d", got, usualQueueLength)
+		}
+		want := usualQueueLength * f.cfg.PeerQueueFactor
+		if got, _ := f.newSession("p", true).queueLimits(); got != want {
+			t.Errorf("a link may have %d messages, want %d", got, want)
+		}
+	})
+}
+
 // A client cannot send its next connect before it has read the reply to the last, which waits behind its messages.
 func TestSlowReaderKeepsItsSession(t *testing.T) {
 	t.Parallel()

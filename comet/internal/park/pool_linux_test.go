@@ -382,6 +382,9 @@ func TestEvict(t *testing.T) {
 	s.await("idle", func(n Stats) bool { return n.Idle == 1 })
 	second := s.connect()
 	s.await("idle", func(n Stats) bool { return n.Idle == 2 })
+	if n := s.pool.Evict(2, time.Now().Add(-time.Hour)); n != 0 {
+		t.Errorf("%d closed that had been idle for less than an hour", n)
+	}
 	if n := s.pool.Evict(1, time.Now()); n != 1 {
 		t.Errorf("%d closed", n)
 	}
