@@ -267,3 +267,56 @@ func TestDurableRequestsThatWaitAreBounded(t *testing.T) {
 		s.must(r.Subscribe(r.ctx, "/d/x"))
 	})
 }
+
+// A subscribe that is cancelled while it waits for its turn is never sent.
+func TestDurableRequestThatIsCancelledBeforeItsTurn(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.network.SetLatency(100 * time.Millisecond)
+		r := s.run(s.application(func(*reader) {}))
+		s.must(r.Subscribe(r.ctx, "/d/x"))
+		go r.Unsubscribe(r.ctx, "/d/x")
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(r.ctx, time.Millisecond)
+		defer cancel()
+		err := r.Subscribe(ctx, "/d/x")
+		s.settle()
+		s.equal("error and subscribed", []any{err, slices.Contains(s.server.Interests(), "/d/x")}, []any{context.DeadlineExceeded, false})
+	})
+}
+
+// A position that is given while an earlier subscribe is on its way is not overwritten by the reply to that one.
+func TestDurablePositionForASubscriptionThatIsOnItsWay(t *testing.T) {
+	onStage(t, func(s *stage) {
+		start := s.run(s.reader("/d/x")).Position("/d/x")
+		want := s.publish("/d/x", 2)
+		s.network.SetLatency(100 * time.Millisecond)
+		r := s.run(s.application(func(*reader) {}))
+		go r.Subscribe(r.ctx, "/d/x")
+		synctest.Wait()
+		r.ResumeAfter("/d/x", start)
+		s.settle()
+		s.must(r.Unsubscribe(r.ctx, "/d/x"))
+		s.must(r.Subscribe(r.ctx, "/d/x"))
+		s.settle()
+		s.equal("messages", r.told, want)
+	})
+}
+
+// A request that comes after the first reply does not overtake those that still wait for their turn.
+func TestDurableRequestWaitsForTheLatestTurn(t *testing.T) {
+	onStage(t, func(s *stage) {
+		const latency = 100 * time.Millisecond
+		s.network.SetLatency(latency)
+		r := s.run(s.application(func(*reader) {}))
+		answered := make(chan error, 1)
+		go func() { answered <- r.Subscribe(r.ctx, "/d/x") }()
+		for _, request := range []func(context.Context, ...string) error{r.Unsubscribe, r.Subscribe} {
+			synctest.Wait()
+			go request(r.ctx, "/d/x")
+		}
+		s.must(<-answered)
+		s.must(r.Unsubscribe(r.ctx, "/d/x"))
+		s.settle()
+		s.equal("subscribed", slices.Contains(s.server.Interests(), "/d/x"), false)
+	})
+}
