@@ -263,6 +263,37 @@ func TestArrivalsOfAQuietRunDoNotFail(t *testing.T) {
 	}
 }
 
+// An arrival is not owed the messages that reached nobody, since the figures of the other clients already tell of those.
+func TestArrivalsAreNotOwedWhatNobodyReceived(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		s.at(9750*time.Millisecond, func() {
+			s.deafenNewSessions()
+			for _, session := range s.server.AllSessions() {
+				session.AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { return false }})
+			}
+		})
+		if got := s.mustRun().Total; got.Missed == 0 || got.Arrivals.Unserved != 0 {
+			t.Errorf("%d messages were missed and %d arrivals unserved, want some and 0", got.Missed, got.Arrivals.Unserved)
+		}
+	})
+}
+
+// A healthy failover may lose one message, so an arrival is unserved only if it has missed two.
+func TestArrivalMayMissOneMessage(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
+		s.cfg.Rooms, s.cfg.Rate = 1, 0.2
+		s.at(11250*time.Millisecond, s.deafenNewSessions)
+		r := s.mustRun()
+		if got := r.Total.Arrivals.Unserved; got != 0 {
+			t.Errorf("%d arrivals are unserved, want 0", got)
+		}
+	})
+}
+
 func (s *service) expireSessions() {
 	for _, session := range s.server.AllSessions() {
 		session.Expire()
