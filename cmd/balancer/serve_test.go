@@ -95,3 +95,18 @@ func TestServesButIsNotReadyDuringStopDelay(t *testing.T) {
 		t.Errorf("it ends with %d: %s", got, c.stderr.String())
 	}
 }
+
+// These commands serve clients, so their logs must go through the queue.
+func TestServersDoNotWaitForTheirLogs(t *testing.T) {
+	t.Parallel()
+	var got []string
+	for _, command := range program().Commands {
+		if command.Server {
+			got = append(got, command.Name)
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"demo", "serve"}; !slices.Equal(got, want) {
+		t.Errorf("the servers are %q, want %q", got, want)
+	}
+}

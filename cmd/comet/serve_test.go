@@ -451,3 +451,18 @@ func TestEachSecretIsAlsoTakenWithTheVariablesLineBreak(t *testing.T) {
 		}
 	}
 }
+
+// These commands serve clients, so their logs must go through the queue.
+func TestServersDoNotWaitForTheirLogs(t *testing.T) {
+	t.Parallel()
+	var got []string
+	for _, command := range program(nil).Commands {
+		if command.Server {
+			got = append(got, command.Name)
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"serve", "store"}; !slices.Equal(got, want) {
+		t.Errorf("the servers are %q, want %q", got, want)
+	}
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"math"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestConfigCheckWarnsOfDoubtsWithoutFailing(t *testing.T) {
@@ -107,5 +109,27 @@ func TestQueuesFitIntoTheMemoryLimit(t *testing.T) {
 		if got := int64(set.comet.MaxTotalQueueBytes); got != c.want || (warnings.Len() > 0) != (got > c.limit) {
 			t.Errorf("%+v: got %d, and %d warnings", c, got, warnings.Len())
 		}
+	}
+}
+
+// The memory limit belongs to the process, so this test has one of its own.
+func TestServeFollowsTheMemoryLimit(t *testing.T) {
+	testenv.Alone(t, func(t *testing.T) {
+		t.Setenv("GOMEMLIMIT", "256MiB")
+		debug.SetMemoryLimit(256 << 20) // the runtime reads the variable only when it starts
+		testenv.Run(t, func(t *testing.T) {
+			server := lone(t)
+			server.says(server.stderr, `"msg":"max-total-queue-bytes follows the memory limit","bytes":134217728`)
+		})
+	})
+}
+
+// With anonymous clients allowed, a key for tokens keeps nobody out.
+func TestWarningAboutRulesKnowsOfAnonymousClients(t *testing.T) {
+	t.Parallel()
+	settings := "{listen: '0.0.0.0:8081', anonymous: true, jwt-secret-file: " + written(t, "key", jwtSecret) + "}\n"
+	got := finish(t, "config", "--check", written(t, "comet.yaml", settings)).stderr.String()
+	if want := "so anybody who reaches it may"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

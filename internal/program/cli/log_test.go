@@ -89,6 +89,9 @@ func TestLoggerOnATerminal(t *testing.T) {
 	if !IsTerminal(tty) {
 		t.Error("a terminal was not seen")
 	}
+	if !IsTerminal(output{w: &logQueue{w: tty}}) {
+		t.Error("a terminal was not seen behind the queue of a server's log")
+	}
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
