@@ -496,3 +496,22 @@ withBoth('on a slow link, connects go on while their replies wait behind message
     assert.deepEqual(seconds, comet.counts ? [15, 30, 45, 60] : []);
     assert.deepEqual([plain.got, comet.sessions, comet.attempts], [sent, 1, 1]);
 });
+
+withBoth("a publish that meets Faye's unknown client over a WebSocket is repeated in the next session", async () => {
+    const {client, comet} = await open({transports: ['websocket']});
+    const unknown = {successful: false, error: '401:c1:Unknown client'};
+    comet.replies['/plain'] = ({clientId}) => (clientId === 'c1' ? unknown : undefined);
+    const outcome = follow(client.publish('/plain', 1));
+    await settle();
+    comet.release?.(unknown);
+    await settle(2000);
+    assert.deepEqual([outcome.error, comet.on('/plain').map(({clientId}) => clientId)], [undefined, ['c1', 'c2']]);
+});
+
+overBoth('any other refusal with the code 401 is final', async (options) => {
+    const {comet, watch} = await open(options);
+    comet.replies['/meta/subscribe'] = () => ({successful: false, error: '401::Unauthorized'});
+    const plain = watch('/plain');
+    await settle(5000);
+    assert.deepEqual([plain.errors.length, comet.on('/meta/subscribe').length, comet.sessions], [1, 1, 1]);
+});
