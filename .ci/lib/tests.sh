@@ -58,7 +58,7 @@ bounds() {
 slow_tests() {
 	local tests
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
-		grep -vE 'TestMain$|Bound|Small') || return 1
+		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$') || return 1
 	go_test -tags e2e,full -timeout 60m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
 		$(cut -d: -f1 <<<"$tests" | xargs -n 1 dirname | sort -u)
 }
