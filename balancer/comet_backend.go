@@ -55,13 +55,16 @@ func (b *Balancer) newBackend(c, old *fleet.Comet) fleet.Backend {
 	} else {
 		was := backendOf(old)
 		to.pool, to.tunnels, to.permits = was.pool, was.tunnels, was.permits
-		if old.CertName() == c.CertName() {
-			return to
+		if old.CertName() != c.CertName() {
+			was.pool.Close()
+			to.pool = nil
 		}
-		was.pool.Close()
 	}
-	to.pool = b.live.newPool(c.Addr)
-	to.pool.CertName = c.CertName()
+	if to.pool == nil {
+		to.pool = b.live.newPool(c.Addr)
+		to.pool.CertName = c.CertName()
+	}
+	to.pool.HeedsHalfClose.Store(c.Gossips)
 	return to
 }
 

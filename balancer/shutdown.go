@@ -149,11 +149,11 @@ func (b *Balancer) isStopping() bool {
 //
 //   - A new poll is not forwarded, so queued messages stay in the session. The client is told to
 //     continue on another connection.
-//   - A held poll is released: the balancer half-closes the connection and keeps reading. A Halley
+//   - A held poll is released. At one of Halley's comets, the balancer half-closes the connection and keeps reading. The
 //     comet then ends the poll, unless it is about to answer it.
-//   - If the comet ignores the half-close, as CometD's does, the poll is resent with a timeout of 0.
-//     That ends the held poll and fetches the queued messages. Any messages written to the held poll
-//     in the meantime are added to the answer.
+//   - At any other server, or if the comet ignores the half-close, the poll is resent with a timeout of 0. That ends the
+//     held poll and fetches the queued messages. Any messages written to the held poll in the meantime are added to the answer.
+//     The first connection stays open until then, because CometD's server for Node.js writes the next message into a closed one.
 
 // Released clients return at once, and each costs a TLS handshake and a lookup. Polls are therefore
 // released gradually, since advice cannot be used to spread the herd (see reply.Reconnect).

@@ -215,6 +215,42 @@ func TestStopResendsAPollThatIsStillHeld(t *testing.T) {
 	}
 }
 
+// CometD's server for Node.js goes on holding a poll whose connection has ended, and loses the next message. A server that
+// is not known as Halley's must therefore keep an open connection until a second poll has replaced the first.
+func TestStopDoesNotHalfCloseAnotherServersPoll(t *testing.T) {
+	t.Parallel()
+	withAndWithoutFastPath(t, func(t *testing.T, fast bool) {
+		var held atomic.Int32
+		var wasClosedFirst atomic.Bool
+		superseded := make(chan struct{})
+		a := newFakeComet(t, "a", nil)
+		a.serve(func(w http.ResponseWriter, r *http.Request) {
+			if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), `"advice":{"timeout":0}`) {
+				close(superseded)
+				io.WriteString(w, "["+queued+`,{"id":"1","channel":"/meta/connect","successful":true}]`)
+				return
+			}
+			held.Add(1)
+			select {
+			case <-superseded:
+				w.WriteHeader(http.StatusInternalServerError)
+			case <-r.Context().Done():
+				wasClosedFirst.Store(true)
+			}
+		})
+		cfg := quickConfig()
+		cfg.Comets = []string{a.url()}
+		b, stop := startForHandOver(t, fast, cfg)
+		got := make(chan *httpResult, 1)
+		go func() { got <- b.post(connectBody("1", a.clientID())) }()
+		b.until("the poll is held", func() bool { return held.Load() == 1 })
+		stop()
+		if res := <-got; wasClosedFirst.Load() || !strings.Contains(res.body, queued) {
+			t.Errorf("the connection was closed first: %v; the client got %s", wasClosedFirst.Load(), res.body)
+		}
+	})
+}
+
 // If the comet does not answer the resent poll either, the balancer does, and the session lives on.
 func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
 	t.Parallel()

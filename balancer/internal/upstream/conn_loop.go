@@ -98,13 +98,15 @@ func (c *Conn) noteFailedDial(err error) Stage {
 	return stage
 }
 
-// releasePoll half-closes a held poll, and limits the wait for its end.
+// releasePoll half-closes a held poll, and limits the wait for its end. A poll that cannot be ended in that way is still held.
 func (c *Conn) releasePoll() {
-	if !c.released {
-		c.released = true
-		c.halfClose()
-		c.loopPool.Loop.Timeouts(c.Pool.pollReleaseTimeout()).Set(&c.Sock)
+	if !c.Pool.HeedsHalfClose.Load() {
+		c.reportStillHeld()
+		return
 	}
+	c.released = true
+	c.halfClose()
+	c.loopPool.Loop.Timeouts(c.Pool.pollReleaseTimeout()).Set(&c.Sock)
 }
 
 // close closes the connection and removes it from its pool. It must already be off the idle list.

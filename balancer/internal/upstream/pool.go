@@ -35,6 +35,8 @@ type Pool struct {
 	// Safe for any goroutine.
 	*address                 // the IP addresses that addr stands for
 	IdleInLoops atomic.Int32 // idle connections of the event loops
+	// HeedsHalfClose says that the server ends a held poll, and keeps its messages, when the connection is half-closed.
+	HeedsHalfClose atomic.Bool
 
 	mu sync.Mutex
 	// Guarded by mu.

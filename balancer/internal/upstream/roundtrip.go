@@ -178,8 +178,12 @@ func (p *Pool) pollReleaseTimeout() time.Duration {
 	return min(ReleaseTime, p.limits().StopTime/3)
 }
 
-// releaseAndRead half-closes the connection and waits for an answer that may already be in flight.
+// releaseAndRead half-closes the connection and waits for an answer that may already be in flight. It returns
+// os.ErrDeadlineExceeded if the comet still holds the poll.
 func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
+	if !c.Pool.HeedsHalfClose.Load() {
+		return nil, os.ErrDeadlineExceeded
+	}
 	c.halfClose()
 	c.Conn.SetReadDeadline(time.Now().Add(c.Pool.pollReleaseTimeout()))
 	first, err := c.Source.Next()
