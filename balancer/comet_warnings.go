@@ -9,13 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/endpoint"
-	"go.uber.org/zap"
 )
 
 // This file notices settings that look wrong although a comet passes its checks. It only warns, in the status and the log.
@@ -96,6 +97,9 @@ func (w *warnings) setFromRequest(about topic, text string) (isNew bool) {
 
 // healthWarnings describe trouble that the state of a comet does not show.
 func healthWarnings(c *fleet.Status) (all []string) {
+	if c.DeadName != "" {
+		all = append(all, "every address that DNS returns for "+c.DeadName+" is dead; "+fleet.DeadNameAdvice)
+	}
 	if c.Spared {
 		all = append(all, "health checks keep failing, but no session is ended: either no other server is known to do its work better, or max-ejected is reached")
 	}

@@ -5,12 +5,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
 )
 
 // Comet is one server: one incarnation of a comet that gossips, or one entry of the list. Its pointer is its
@@ -72,6 +73,7 @@ type Comet struct {
 	since      time.Time         // when it entered its state
 	why        lifecycle.Cause   // why it entered its state
 	label      string            // its display name in the list, if any
+	dnsName    string            // the entry of the list under which DNS returns it, if any
 	checkedTag sticky.Tag        // takes the place of Tag if it does not gossip; changes when it restarts
 	stopChecks context.CancelFunc
 	checked    bool // at least one check has ended

@@ -5,11 +5,12 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
 )
 
 // Run follows the gossip and the list, and checks the comets, until ctx ends.
@@ -126,6 +127,7 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 	for _, c := range f.comets {
 		l, listed := at[c.Addr]
 		c.isListed = listed
+		c.dnsName = l.DNSName
 		c.updateIdentityDemand()
 		switch {
 		case listed:
@@ -141,6 +143,7 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 	for _, l := range list {
 		if _, missing := at[l.Addr]; missing {
 			c := f.addComet(l.Endpoint, l.Origin, "", time.Time{})
+			c.dnsName = l.DNSName
 			f.applyListEntry(c, l)
 			found = append(found, c)
 		}

@@ -9,14 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
 
 // The gossip gives a comet up. One that answers is kept; one that does not is down
@@ -623,5 +624,35 @@ func TestNameOfOneThatGossips(t *testing.T) {
 				t.Errorf("%s is called %q", c.Name, c.Label)
 			}
 		}
+	})
+}
+
+func TestNameWhoseAddressesAreAllDead(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1", "10.0.0.2"}}, nil)
+		b, _ := found(t, d, nil, "dns://comets", "http://10.0.0.9")
+		core, logs := observer.New(zap.WarnLevel)
+		b.fleet.cfg.Log = zap.New(core)
+		b.run()
+		want := func(when, names string, lines int) {
+			t.Helper()
+			b.after(15 * time.Second)
+			var got []string
+			for _, s := range b.fleet.Status() {
+				got = append(got, s.DeadName)
+			}
+			logged := logs.FilterMessage("every address that DNS returns is dead").Len()
+			if strings.TrimSpace(strings.Join(got, " ")) != names || logged != lines {
+				t.Errorf("%s: got the names %q and %d lines of log, want %q and %d", when, got, logged, names, lines)
+			}
+		}
+		b.refuses("10.0.0.1:80")
+		b.refuses("10.0.0.9:80")
+		want("while one responds", "", 0)
+		b.silent("10.0.0.2:80")
+		want("when none does", "dns://comets:80 dns://comets:80", 1)
+		d.Set("comets", "10.0.0.3")
+		want("when DNS has a new address", "", 1)
 	})
 }

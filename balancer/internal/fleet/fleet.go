@@ -8,12 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
 )
 
 // maxTombstones is how many comets that are gone are remembered, so that their clients
@@ -83,6 +84,7 @@ type Fleet struct {
 	orders     *orders.Book  // the admin's drains, also of comets that are not known
 
 	lastResortLogged time.Time
+	isDeadName       map[string]bool // see findDeadNames
 }
 
 // New builds an empty fleet. It fails when the file of comets cannot be read.

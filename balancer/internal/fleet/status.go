@@ -34,6 +34,8 @@ type Status struct {
 	HandshakeLatency time.Duration
 	// DeniesTooMany says that it denies far more of them than the other servers do.
 	DeniesTooMany bool
+	// DeadName is the entry of the list under which DNS returns it, if all addresses of that name are dead.
+	DeadName string
 	// Gossip is what it has last said in the gossip; zero if it does not gossip.
 	Gossip cluster.Node
 }
@@ -57,6 +59,9 @@ func (f *Fleet) Status() []Status {
 			FailsPages: c.assessment().failsPages && !c.FailsChecks() && !c.isMaintenancePage(),
 			Handshakes: c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
 		})
+		if f.isDeadName[c.dnsName] {
+			all[len(all)-1].DeadName = c.dnsName
+		}
 	}
 	return all
 }

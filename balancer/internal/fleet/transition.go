@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
 // ReportRefused reports that c refused a connection: its process is gone, and its sessions with it.
@@ -54,6 +55,7 @@ func (f *Fleet) update(do func()) {
 	if news {
 		f.dirty = false
 		f.publishSnapshot()
+		f.findDeadNames()
 	}
 	downs, drains := f.downs, f.drains
 	f.downs, f.drains = nil, nil

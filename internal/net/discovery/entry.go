@@ -20,6 +20,8 @@ type Comet struct {
 	Weight uint32 // how many clients it gets in proportion to others, 65535 at most
 	Tier   uint32 // above 0, the comet is a backup for lower tiers
 	Name   string // display name; if empty, the URL is shown
+
+	DNSName string // the entry whose lookup has found it, such as dns://comets:80; empty if it is listed itself
 }
 
 // Entry is an entry of a list: one comet, or a name that stands for several.

@@ -98,6 +98,7 @@ func (f *Finder) List() (all []Comet, complete bool) {
 				}
 				known[l.Addr] = true
 				if e.lookup != (lookup{}) {
+					l.DNSName = e.lookup.String()
 					l.Tier += e.comet.Tier
 					if !e.lookup.srv {
 						l.Weight = e.comet.Weight
