@@ -39,13 +39,13 @@ func TestDocsHaveWorkingConfigurations(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := regexp.MustCompile(`/[\w/-]*/([\w-]+\.(crt|key|sock|log|txt)|ticket-keys)\b`)
-	ofOthers := regexp.MustCompile(`^((#.*\n)?rules:|# comet\.yaml|# \.github/|image:)`)
+	ofOthers := regexp.MustCompile(`^((#.*\n)?rules:|# comet\.yaml|# \.github/|image:|terminationGrace)`)
 	n := 0
 	for _, page := range markdown(t) {
 		for _, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindAllStringSubmatch(page.text, -1) {
 			text := m[1]
 			if ofOthers.MatchString(text) {
-				continue // a comet's, a CI job, or the values of the chart
+				continue // a comet's, a CI job, the values of the chart, or a pod
 			}
 			n++
 			text = files.ReplaceAllStringFunc(text, func(file string) string {

@@ -79,7 +79,8 @@ type process struct {
 	handedOver  atomic.Bool           // a successor has taken over the listeners
 	announced   atomic.Bool           // all addresses are bound, and in the port file
 	stopping    atomic.Bool           // a signal has come
-	members     *gossip               // nil without gossip
+	firstServer firstServer
+	members     *gossip // nil without gossip
 	balancer    *balancer.Balancer
 	state       *stateTransfer
 	containers  containerNames
@@ -92,6 +93,9 @@ type process struct {
 // newProcess builds the parts. Apart from listening, nothing runs yet.
 func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
 	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
+	if len(set.Cluster.Join) > 0 {
+		p.firstServer.deadline = time.Now().Add(firstServerWait)
+	}
 	if err := p.buildComponents(ctx, events, call, sighup); err != nil {
 		p.closeListeners()
 		return nil, err
@@ -159,20 +163,10 @@ func (p *process) newRegistry() prometheus.Gatherer {
 	return registry
 }
 
-func (p *process) checkReady() error {
-	if p.stopping.Load() {
-		return errors.New("leaving")
-	}
-	if !p.balancer.Ready() {
-		return errors.New("the comets are not known yet")
-	}
-	return nil
-}
-
 // run runs the parts until ctx ends or one of them fails.
 func (p *process) run(ctx context.Context) error {
 	defer p.closeListeners()
-	defer sdnotify.Report(ctx, p.log, sdnotify.WhenReady(p.announced.Load, p.checkReady))()
+	defer sdnotify.Report(ctx, p.log, sdnotify.WhenReady(p.announced.Load, p.checkStarted))()
 	p.state.startReading(p.predecessor)
 	defer p.state.stop()
 	var g run.Group
