@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/time/rate"
+
+	"github.com/halleycomet/halley/internal/loglimit"
 )
 
 // logger takes the server's log. Strangers can cause warnings and errors, so their rate is limited.
@@ -16,10 +19,23 @@ type logger struct {
 	fail    func(error)
 	limit   *rate.Limiter
 	omitted atomic.Int64
+	dials   loglimit.Limiter // about nodes that cannot be reached
 }
 
 func newLogger(log *zap.Logger, fail func(error)) *logger {
-	return &logger{log: log, fail: fail, limit: rate.NewLimiter(2, 100)}
+	return &logger{log: log, fail: fail, limit: rate.NewLimiter(2, 100), dials: loglimit.Limiter{Every: 10 * time.Second}}
+}
+
+// failedDial begins the error that the server logs for each attempt to reach another node, several times a second.
+const failedDial = "Error trying to connect to route"
+
+func (l *logger) Errorf(format string, args ...any) {
+	if !strings.HasPrefix(format, failedDial) {
+		l.write(zap.ErrorLevel, format, args)
+		return
+	}
+	// A node is away at each restart, and the other two go on without it.
+	l.dials.Log(l.log, zap.WarnLevel, "cannot reach another node of the store", zap.String("text", fmt.Sprintf(format, args...)))
 }
 
 func (l *logger) write(level zapcore.Level, format string, args []any) {
@@ -38,7 +54,6 @@ func (l *logger) write(level zapcore.Level, format string, args []any) {
 }
 
 func (l *logger) Noticef(format string, args ...any) { l.write(zap.DebugLevel, format, args) }
-func (l *logger) Errorf(format string, args ...any)  { l.write(zap.ErrorLevel, format, args) }
 func (l *logger) Fatalf(format string, args ...any)  { l.fail(fmt.Errorf(format, args...)) }
 func (l *logger) Debugf(string, ...any)              {}
 func (l *logger) Tracef(string, ...any)              {}
