@@ -16,7 +16,8 @@
 
 services:
   balancer:
-    image: &image ${HALLEY_IMAGE:-halley}
+    # Compose tries to pull an image before it builds it. Anybody could publish "halley", but nobody can publish this name.
+    image: &image ${HALLEY_IMAGE:-localhost/halley}
     build:
       context: .
       args:

@@ -75,6 +75,13 @@ func TestGracePeriodCoversTheDrain(t *testing.T) {
 	}
 }
 
+// Compose tries to pull an image before it builds it, so the default name must be one that no stranger can publish.
+func TestDefaultImageIsNotInAPublicRegistry(t *testing.T) {
+	if image := findInFile(t, "../../docker-compose.yml", `HALLEY_IMAGE:-([^}]+)`); !strings.HasPrefix(image, "localhost/") {
+		t.Errorf("the default image is %s, want one below localhost/", image)
+	}
+}
+
 // checkImage asserts what the README says of the image.
 func checkImage(t *testing.T, image string) {
 	t.Helper()
