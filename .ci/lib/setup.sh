@@ -17,7 +17,7 @@ install() {
 	local status=0
 	require=node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python
 	if $full; then
-		require+=,rpm,dpkg,redis,kubernetes,history
+		require+=,rpm,dpkg,redis,kubernetes,pods,history
 	fi
 	(go version && go mod download && install_linter) &
 	local linter=$!
@@ -48,6 +48,7 @@ install_packages() {
 	lacks slowhttptest && packages+=(slowhttptest)
 	lacks strace && packages+=(strace)
 	$full && lacks rpm && packages+=(rpm)
+	$full && lacks containerd runc conntrack /usr/lib/cni/bridge && packages+=(containerd runc conntrack containernetworking-plugins)
 	$full && lacks redis-server && packages+=(redis-server)
 	lacks systemd-analyze && packages+=(systemd)
 	lacks openssl && packages+=(openssl)

@@ -20,12 +20,74 @@ func TestChartPassesLint(t *testing.T) {
 	must(t, err)
 }
 
-func TestValuesOfThePageRender(t *testing.T) {
+const guide = "../../docs/deploy.md"
+
+// valuesOfTheGuide returns the guide's values for the balancer alone, and for a whole cluster.
+func valuesOfTheGuide(t *testing.T) (all []string) {
+	t.Helper()
+	for _, rest := range strings.Split(read(t, guide), "```yaml\nimage:")[1:] {
+		values, _, _ := strings.Cut(rest, "```")
+		all = append(all, "image:"+values)
+	}
+	if len(all) != 2 {
+		t.Fatalf("the guide has %d files of values, want 2", len(all))
+	}
+	return all
+}
+
+func TestWhichPartsAreRendered(t *testing.T) {
 	t.Parallel()
-	_, rest, _ := strings.Cut(read(t, "../../docs/deploy.md"), "```yaml\nimage:")
-	values, _, _ := strings.Cut(rest, "```")
-	if n := len(parse(t, render(t, "image:"+values)).workloads()); n != 3 {
-		t.Errorf("%d workloads", n)
+	const alone = "Deployment/halley-balancer PodDisruptionBudget/halley-balancer Secret/halley Service/halley Service/halley-gossip"
+	documented := valuesOfTheGuide(t)
+	for values, want := range map[string]string{
+		documented[0]: alone,
+		"comet: {replicas: 0, settings: {durable-channels: /a}}\nstore: {replicas: 3}": alone,
+		documented[1]: "Deployment/halley-balancer Deployment/halley-comet PodDisruptionBudget/halley-balancer PodDisruptionBudget/halley-comet " +
+			"PodDisruptionBudget/halley-store Secret/halley Service/halley Service/halley-gossip Service/halley-store " +
+			"Service/halley-store-0 Service/halley-store-1 Service/halley-store-2 StatefulSet/halley-store",
+	} {
+		var got []string
+		for _, o := range parse(t, render(t, values)) {
+			got = append(got, o.Get("kind").Str+"/"+nameOf(o))
+		}
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
+			t.Errorf("got %v, want %s, with:\n%s", got, want, values)
+		}
+	}
+}
+
+// The address of a pod changes, and DNS may cache the old one.
+func TestStoreNodesAreReachedByTheirServices(t *testing.T) {
+	t.Parallel()
+	all := parse(t, render(t, redundant))
+	comets, stores := all.workloads().named(t, "halley-comet"), all.workloads().named(t, "halley-store")
+	for _, node := range []string{"halley-store-0", "halley-store-1", "halley-store-2"} {
+		spec := all.of("Service").named(t, node).Get("spec")
+		if got, want := spec.Get(`[clusterIP,publishNotReadyAddresses,selector.@values,ports.#.port]`).Raw, `[true,["`+node+`"],[4222,6222]]`; got != want {
+			t.Errorf("%s has %s, want %s", node, got, want)
+		}
+		if !strings.Contains(comets.Raw, "--store=nats://"+node+":4222") || !strings.Contains(stores.Raw, "--store-nodes="+node+"="+node+":6222") {
+			t.Errorf("the comets or the store do not use the Service %s", node)
+		}
+	}
+}
+
+func TestNotesWarnOfServersThatCannotWork(t *testing.T) {
+	t.Parallel()
+	const listed = "balancer: {settings: {comets: ['dns://cometd:8080']}}\n"
+	for values, want := range map[string]string{
+		"":                              "",
+		listed + "comet: {replicas: 0}": "",
+		listed + "comet: {settings: {oort: ['http://cometd:8080/cometd']}}": "",
+		listed:                 "clients will miss some",
+		"comet: {replicas: 0}": "no client can connect",
+	} {
+		out, err := helm(t, values, "install", "halley", "--dry-run=client", "--set", "image=halley:test")
+		must(t, err)
+		if _, notes, _ := strings.Cut(out, "NOTES:"); !strings.Contains(notes, want) || strings.Contains(notes, "WARNING") != (want != "") {
+			t.Errorf("%q: got the notes %s, want %q", values, notes, want)
+		}
 	}
 }
 

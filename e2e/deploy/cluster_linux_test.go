@@ -106,7 +106,7 @@ func (c *cluster) startPod(w gjson.Result, name string) *pod {
 	return p
 }
 
-// change calls f under the lock, and brings the names of headless Services up to date.
+// change calls f under the lock, and brings the names of Services up to date. The Service of one pod has that pod's address.
 func (c *cluster) change(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,13 +115,13 @@ func (c *cluster) change(f func()) {
 	for _, service := range c.all.of("Service") {
 		for _, p := range c.pods {
 			spec := service.Get("spec")
+			if spec.Get(`selector.statefulset\.kubernetes\.io/pod-name`).Str == p.name {
+				fmt.Fprintln(&hosts, p.ip, nameOf(service))
+			}
 			if spec.Get("clusterIP").Str != "None" || !selects(spec.Get("selector"), p.workload) || (!p.ready && !spec.Get("publishNotReadyAddresses").Bool()) {
 				continue
 			}
 			fmt.Fprintln(&hosts, p.ip, nameOf(service))
-			if p.workload.Get("spec.serviceName").Str == nameOf(service) {
-				fmt.Fprintln(&hosts, p.ip, p.name+"."+nameOf(service))
-			}
 		}
 	}
 	must(c.t, os.Rename(write(c.t, c.root, "etc/next", hosts.String()), filepath.Join(c.root, "etc/hosts")))

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,10 +22,17 @@ import (
 // releasedChart is the package of the chart that came with Halley 0.3.0.
 const releasedChart = "../../testdata/released/chart.tgz"
 
-// startControlPlane runs etcd, the API server and the controllers that make pods, all on loopback. It returns a home
-// directory with their kubeconfig. There are no nodes, so pods stay pending.
-func startControlPlane(t *testing.T) (home string) {
-	home = t.TempDir()
+// controlPlane is how commands reach a cluster.
+type controlPlane struct {
+	home  string   // a directory with the kubeconfig
+	enter []string // the command that runs another one in the cluster's network, if it has its own
+}
+
+// startControlPlane runs etcd, the API server and the controllers that make pods, all on loopback. There are no nodes, so
+// pods stay pending.
+func startControlPlane(t *testing.T) controlPlane {
+	home := t.TempDir()
+	plane := controlPlane{home: home}
 	etcd, peer, port, token := "http://"+testenv.Addr(t), "http://"+testenv.Addr(t), testenv.Port(t), rand.Text()
 	start := func(program string, args ...string) {
 		proc.Start(t, proc.Spec{Name: program, Path: program, Args: args, Dir: home})
@@ -43,23 +51,24 @@ users: [{name: c, user: {token: %q}}]
 contexts: [{name: c, context: {cluster: c, user: c}}]
 current-context: c`, port, token))
 	proc.Until(t, 6*proc.Patience, "the API server", func() error {
-		_, err := runAt(home, "kubectl", "get", "--raw", "/readyz")
+		_, err := plane.runAt("kubectl", "get", "--raw", "/readyz")
 		return err
 	})
 	start("kube-controller-manager", "--kubeconfig", config, "--secure-port=0", "--leader-elect=false",
 		"--controllers=deployment,replicaset,statefulset,serviceaccount,horizontalpodautoscaling")
-	return home
+	return plane
 }
 
-// runAt runs a command that knows no cluster but that of startControlPlane.
-func runAt(home string, command ...string) (string, error) {
+// runAt runs a command that knows no other cluster.
+func (p controlPlane) runAt(command ...string) (string, error) {
+	command = slices.Concat(p.enter, command)
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Env = []string{"HOME=" + home, "KUBECONFIG=" + home + "/kubeconfig", "PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"HOME=" + p.home, "KUBECONFIG=" + p.home + "/kubeconfig", "PATH=" + os.Getenv("PATH")}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("%v: %w\n%s", command, err, &stderr)
+		err = fmt.Errorf("%v: %w\n%s%s", command, err, out, &stderr)
 	}
 	return string(out), err
 }
@@ -67,18 +76,19 @@ func runAt(home string, command ...string) (string, error) {
 // release is the Helm release "halley" in a namespace of its own, which enforces the pod standard "restricted".
 type release struct {
 	*testing.T
-	home, namespace string
-	program         string // helm or helm3
+	controlPlane
+	namespace string
+	program   string // helm or helm3
 }
 
-func newRelease(t *testing.T, home, program string) *release {
-	r := &release{t, home, strings.ToLower(rand.Text()), program}
+func newRelease(t *testing.T, plane controlPlane, program string) *release {
+	r := &release{t, plane, strings.ToLower(rand.Text()), program}
 	r.apply(fmt.Sprintf("kind: Namespace\napiVersion: v1\nmetadata: {name: %q, labels: {pod-security.kubernetes.io/enforce: restricted}}", r.namespace))
 	return r
 }
 
 func (r *release) try(program string, args ...string) (string, error) {
-	return runAt(r.home, append([]string{program, "--namespace", r.namespace}, args...)...)
+	return r.runAt(append([]string{program, "--namespace", r.namespace}, args...)...)
 }
 
 func (r *release) must(out string, err error) string {
@@ -133,7 +143,7 @@ func (r *release) followNotes(notes, word string) {
 	r.wantText(notes, word)
 	for line := range strings.Lines(notes) {
 		if strings.HasPrefix(line, "    kubectl ") && strings.Contains(line, word) {
-			r.must(runAt(r.home, "sh", "-c", line))
+			r.must(r.runAt("sh", "-c", line))
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestChartInKubernetes(t *testing.T) {
 	for _, tool := range []string{"kubernetes", "helm", "openssl"} {
 		testenv.Need(t, tool)
 	}
-	home := startControlPlane(t)
+	plane := startControlPlane(t)
 	for name, scenario := range map[string]func(*release){
 		"admission":     podsAreAdmitted,
 		"keys":          keysOutliveRevisions,
@@ -28,7 +28,7 @@ func TestChartInKubernetes(t *testing.T) {
 			for _, program := range []string{"helm", "helm3"} {
 				t.Run(program, func(t *testing.T) {
 					t.Parallel()
-					scenario(newRelease(t, home, program))
+					scenario(newRelease(t, plane, program))
 				})
 			}
 		})

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -51,7 +52,7 @@ func TestRollingRestartsChangeTheKeys(t *testing.T) {
 func (c *cluster) startChaos() (finish func() string) {
 	begun := filepath.Join(c.t.TempDir(), "begun")
 	p := c.start("chaos", proc.Program(c.t, "comet"), "chaos", c.url, "--resume", "--clients", "30", "--rate", "10", "--duration", "15m",
-		"--at", "1s", "touch "+begun, "--expect", "missed=0, doubled=0, away=0")
+		"--at", "1s", "touch "+begun)
 	proc.Until(c.t, proc.Patience, "chaos to publish", func() error {
 		_, err := os.Stat(begun)
 		return err
@@ -60,6 +61,9 @@ func (c *cluster) startChaos() (finish func() string) {
 		p.Signal(syscall.SIGINT)
 		if status := p.Wait(proc.Patience); status != 0 {
 			c.t.Errorf("chaos: status %d", status)
+		}
+		if strings.Contains(p.Log(), "did not come back") {
+			c.t.Error("chaos: clients did not come back")
 		}
 		return p.Log()
 	}

@@ -46,6 +46,7 @@ balancer:
   pod: {}
 
 comet:
+  # With 0, the chart installs neither comets nor a store. Name your own servers in balancer.settings.comets.
   replicas: 3
   settings: {}
   # How long it may take to move its clients away.

@@ -33,6 +33,7 @@ var probes = map[string]func() error{
 	"openssl":      func() error { return inPath("openssl") },
 	"slowhttptest": func() error { return inPath("slowhttptest") },
 	"helm":         func() error { return inPath("helm") },
+	"pods":         probePods,
 	"kubernetes":   func() error { return inPath("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm3") },
 	"prometheus":   func() error { return inPath("prometheus", "promtool") },
 	"redis":        func() error { return inPath("redis-server") },
@@ -44,7 +45,7 @@ var probes = map[string]func() error{
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
 // make and enter), "haproxy", "nginx", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
-// "kubernetes", "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
+// "kubernetes" (its control plane), "pods" (its node), "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]
@@ -73,6 +74,10 @@ func skipOrFail(tb testing.TB, what string, missing error, require string) {
 		return
 	}
 	tb.Skipf("skipped: needs %s (%v)", what, missing)
+}
+
+func probePods() error {
+	return inPath("kubelet", "kube-proxy", "kube-scheduler", "coredns", "containerd", "ctr", "runc", "iptables", "conntrack", "/usr/lib/cni/bridge")
 }
 
 func probeNode() error { return inPath("node", "npm") }

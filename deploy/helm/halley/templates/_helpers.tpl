@@ -11,6 +11,16 @@
 {{ .Values.existingSecret | default (include "halley.name" .) }}
 {{- end }}
 
+{{/* Not empty unless the balancer is installed alone. A count of null is for an autoscaler, and means that there are comets. */}}
+{{- define "halley.hasComets" -}}
+{{- if ne (toJson .Values.comet.replicas) "0" }}true{{ end }}
+{{- end }}
+
+{{/* How many nodes the store has. Without comets it has none. */}}
+{{- define "halley.storeNodes" -}}
+{{- if include "halley.hasComets" . }}{{ int .Values.store.replicas }}{{ else }}0{{ end }}
+{{- end }}
+
 {{- define "halley.labels" -}}
 app.kubernetes.io/name: halley
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

@@ -1,5 +1,8 @@
-{{- range list "balancer" "comet" "store" }}
-{{- if or (ne . "store") (gt (int $.Values.store.replicas) 1) }}{{/* a Deployment may be scaled at any time */}}
+{{- /* A Deployment has a budget whatever its count, because it may be scaled at any time. */}}
+{{- $parts := list "balancer" }}
+{{- if include "halley.hasComets" . }}{{ $parts = append $parts "comet" }}{{ end }}
+{{- if gt (include "halley.storeNodes" . | int) 1 }}{{ $parts = append $parts "store" }}{{ end }}
+{{- range $parts }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -9,5 +12,4 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "halley.selector" (list $ .) | nindent 6 }}
-{{- end }}
 {{- end }}

@@ -4,7 +4,7 @@ command: [/comet]
 args:
   - --drain-timeout={{ .Values.comet.drainSeconds }}s
   {{- range until (int .Values.store.replicas) }}
-  - --store=nats://{{ $name }}-store-{{ . }}.{{ $name }}-store:4222
+  - --store=nats://{{ $name }}-store-{{ . }}:4222
   {{- end }}
   {{- include "halley.flags" (list . "comet") | nindent 2 }}
 {{ include "halley.ports" . }}
@@ -17,6 +17,7 @@ args:
   {{- include "halley.keys" (list . "HALLEY_BACKEND_SECRET") | nindent 2 }}
   {{- end }}
 {{- end }}
+{{- if include "halley.hasComets" . }}
 {{- $durable := get .Values.comet.settings "durable-channels" }}
 {{- if and $durable (not .Values.store.replicas) (not .Values.comet.settings.store) }}
 {{- fail "durable-channels needs a store: set store.replicas to 1 or 3" }}
@@ -24,16 +25,4 @@ args:
 {{- fail "the store has nothing to keep: set comet.settings.durable-channels" }}
 {{- end }}
 {{- include "halley.deployment" (list . "comet" (add .Values.comet.drainSeconds 5)) }}
----
-# Its name resolves to all balancers and comets, also those that are not ready: they have to meet first.
-apiVersion: v1
-kind: Service
-metadata: {{- include "halley.metadata" (list . "gossip") | nindent 2 }}
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    {{- include "halley.labels" . | nindent 4 }}
-    halley/gossip: "true"
-  ports:
-    - {name: gossip, port: 7946}
+{{- end }}

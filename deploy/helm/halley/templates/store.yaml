@@ -5,7 +5,7 @@ args:
   - --store-dir=/data/store
   {{- if gt (int .Values.store.replicas) 1 }}
   {{- range until (int .Values.store.replicas) }}
-  - --store-nodes={{ $name }}-{{ . }}={{ $name }}-{{ . }}.{{ $name }}:6222
+  - --store-nodes={{ $name }}-{{ . }}={{ $name }}-{{ . }}:6222
   {{- end }}
   {{- end }}
 ports:
@@ -18,7 +18,7 @@ ports:
 volumeMounts:
   - {name: data, mountPath: /data}
 {{- end }}
-{{- if .Values.store.replicas }}
+{{- if include "halley.storeNodes" . | int }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "halley.metadata" (list . "store") | nindent 2 }}
@@ -47,4 +47,22 @@ spec:
   selector: {{- include "halley.selector" (list . "store") | nindent 4 }}
   ports:
     - {name: nats, port: 4222}
+{{- range until (int .Values.store.replicas) }}
+{{- $node := print (include "halley.name" $) "-store-" . }}
+---
+# Each node has an address that outlives its pods. The name of a pod would lead to the old address for as long as DNS caches it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $node }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "halley.selector" (list $ "store") | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true # the nodes have to meet before they are ready
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $node }}
+  ports:
+    - {name: nats, port: 4222}
+    - {name: routes, port: 6222}
+{{- end }}
 {{- end }}
