@@ -1,6 +1,6 @@
 # An image with both programs, /balancer and /comet, and empty directories for a store and for keys.
 #
-#     docker build -t halley --build-arg VERSION=v1.2.3 .
+#     docker build -t localhost/halley --build-arg VERSION=v1.2.3 .
 #
 # VERSION is what `--version` prints. It cannot be read from the Git history, which is not copied.
 #

@@ -158,6 +158,10 @@ func frontOtherServers(r *release) {
 	r.wantKeys(keys)
 	r.wantText(r.get("deploy,statefulset,pdb").Get("items.#.metadata.name").Raw, `["cometd","halley-balancer","halley-balancer"]`)
 	r.kubectl("wait", "--for=delete", "pods", "-l", "app.kubernetes.io/component=comet", "--timeout=1m")
+	proc.Until(r.T, 3*proc.Patience, "the other servers to find each other through the DNS cache", func() error {
+		_, err := r.runAt(proc.Program(r.T, "comet"), "chaos", r.url(), "--clients=40", "--duration=1s", "--expect", "missed=0")
+		return err
+	})
 	r.rollOut("deploy/halley-balancer", 40*time.Second, "silence<3s, hit>0, missed=0")
 	r.rollOut("deploy/cometd", 75*time.Second, "silence<3s, hit>0, missed<1%")
 }
