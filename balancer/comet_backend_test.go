@@ -68,6 +68,23 @@ func TestNameServerAndRequests(t *testing.T) {
 	}
 }
 
+// The name server needs real sockets.
+func TestStatusWarnsOfANameWhoseAddressesAreDead(t *testing.T) {
+	t.Parallel()
+	n := dnstest.NewServer(t)
+	n.SetZone(t, "comets.example. 0 A 127.0.0.1")
+	_, port, _ := net.SplitHostPort(testenv.Addr(t))
+	name := "dns://comets.example:" + port
+	cfg := quickConfig()
+	cfg.Comets, cfg.Discovery.DNSServer = []string{name}, n.Addr
+	b := runBalancer(t, cfg, nil)
+	b.until("the server is down", func() bool { all := b.Comets(); return len(all) == 1 && all[0].State == Down.String() })
+	got, want := strings.Join(b.Comets()[0].Warnings, "\n"), "every address that DNS returns for "+name+" is dead"
+	if !strings.Contains(got, want) || !strings.Contains(got, "DNS cache") {
+		t.Errorf("got the warnings %q, want %q and the DNS cache as a cause", got, want)
+	}
+}
+
 // The certificate of a comet that was found by its name is to be for that name.
 func TestNamesOverTLS(t *testing.T) {
 	t.Parallel()

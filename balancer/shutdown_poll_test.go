@@ -251,6 +251,23 @@ func TestStopDoesNotHalfCloseAnotherServersPoll(t *testing.T) {
 	})
 }
 
+// A comet may be found in the list first, and in the gossip later. It keeps its connections, whose polls can now be half-closed.
+func TestListedCometHeedsHalfCloseOnceItGossips(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a, members := newFakeComet(t, "a", answerOK), gossipOf()
+		cfg := quickConfig()
+		cfg.Comets = []string{a.url()}
+		b := runBalancer(t, cfg, members)
+		b.until("the comet is listed", func() bool { return b.has(a) })
+		members.set(a)
+		b.until("the comet gossips", func() bool { return b.has(a) && b.comet(a).Gossips })
+		if !backendOf(b.comet(a)).pool.HeedsHalfClose.Load() {
+			t.Error("its polls would be replaced at a shutdown, want them half-closed")
+		}
+	})
+}
+
 // If the comet does not answer the resent poll either, the balancer does, and the session lives on.
 func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
 	t.Parallel()

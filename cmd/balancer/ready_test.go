@@ -16,7 +16,7 @@ func TestReadinessWaitsForTheFirstServer(t *testing.T) {
 		want        time.Duration
 	}{
 		"without join":    {want: 0},
-		"with no server":  {joins: true, want: firstServerWait},
+		"with no server":  {joins: true, want: 35 * time.Second},
 		"with a late one": {joins: true, serverAfter: 10 * time.Second, want: 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

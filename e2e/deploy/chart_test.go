@@ -67,6 +67,9 @@ func TestStoreNodesAreReachedByTheirServices(t *testing.T) {
 		if got, want := spec.Get(`[clusterIP,publishNotReadyAddresses,selector.@values,ports.#.port]`).Raw, `[true,["`+node+`"],[4222,6222]]`; got != want {
 			t.Errorf("%s has %s, want %s", node, got, want)
 		}
+		if got := spec.Get(`selector.statefulset\.kubernetes\.io/pod-name`).Str; got != node {
+			t.Errorf("%s selects %s, want the label that a StatefulSet gives its pod", node, spec.Get("selector").Raw)
+		}
 		if !strings.Contains(comets.Raw, "--store=nats://"+node+":4222") || !strings.Contains(stores.Raw, "--store-nodes="+node+"="+node+":6222") {
 			t.Errorf("the comets or the store do not use the Service %s", node)
 		}
@@ -82,6 +85,8 @@ func TestNotesWarnOfServersThatCannotWork(t *testing.T) {
 		listed + "comet: {settings: {oort: ['http://cometd:8080/cometd']}}": "",
 		listed:                 "clients will miss some",
 		"comet: {replicas: 0}": "no client can connect",
+
+		"balancer: {settings: {comets-file: /etc/comets}}\ncomet: {replicas: 0}": "",
 	} {
 		out, err := helm(t, values, "install", "halley", "--dry-run=client", "--set", "image=halley:test")
 		must(t, err)

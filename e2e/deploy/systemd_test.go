@@ -171,6 +171,19 @@ func TestUnitsReportStartStopAndFailure(t *testing.T) {
 	}
 }
 
+// systemd may start the comets only after the balancer, so it must not wait for a first server as /readyz does.
+func TestUnitStartsBeforeTheFirstServer(t *testing.T) {
+	t.Parallel()
+	u, admin := installUnit(t, "balancer", "gossip: 127.0.0.1:0\njoin: "+testenv.Addr(t)), testenv.Addr(t)
+	u.start(t, nil, "HALLEY_LISTEN="+testenv.Addr(t), "HALLEY_ADMIN="+admin).await("READY=1")
+	answer, err := http.Get("http://" + admin + "/readyz")
+	must(t, err)
+	answer.Body.Close()
+	if answer.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("/readyz has %s when the unit has started, want 503", answer.Status)
+	}
+}
+
 func TestServiceGoesOnInASuccessor(t *testing.T) {
 	t.Parallel()
 	u := installUnit(t, "balancer", fmt.Sprintf("listen: %s\ncomets: http://%s\nhandover-socket: %s", testenv.Addr(t), testenv.Addr(t), socketPath(t)))

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/net/discovery"
@@ -652,7 +653,47 @@ func TestNameWhoseAddressesAreAllDead(t *testing.T) {
 		want("while one responds", "", 0)
 		b.silent("10.0.0.2:80")
 		want("when none does", "dns://comets:80 dns://comets:80", 1)
+		b.answers("10.0.0.9:80")
+		want("when another server recovers", "dns://comets:80 dns://comets:80", 1)
 		d.Set("comets", "10.0.0.3")
 		want("when DNS has a new address", "", 1)
+	})
+}
+
+// A server that responds with errors is not an old address from a DNS cache, so the advice would mislead.
+func TestNameIsNotDeadWhileAnAddressResponds(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}, nil)
+		b, _ := found(t, d, nil, "dns://comets")
+		b.refuses("10.0.0.1:80")
+		b.fails("10.0.0.2:80", responds(healthcheck.ServerError))
+		b.refuses("10.0.0.3:80")
+		b.run()
+		b.after(15 * time.Second)
+		for range 50 { // The fleet visits its servers in a random order, which must not matter.
+			b.fleet.update(func() { b.fleet.dirty = true })
+			if got := b.fleet.Status()[0].DeadName; got != "" {
+				t.Fatalf("got the dead name %q, want none", got)
+			}
+		}
+	})
+}
+
+// A server belongs to a name also if the fleet knew it before DNS returned it.
+func TestDeadNameOfAServerThatWasKnownBefore(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1"}}, nil)
+		b, _ := found(t, d, nil, "http://10.0.0.1")
+		b.run()
+		b.setList("http://10.0.0.1", "dns://comets")
+		b.after(15 * time.Second)
+		b.setList("dns://comets")
+		b.refuses("10.0.0.1:80")
+		b.after(15 * time.Second)
+		if got, want := b.fleet.Status()[0].DeadName, "dns://comets:80"; got != want {
+			t.Errorf("got the dead name %q, want %q", got, want)
+		}
 	})
 }
