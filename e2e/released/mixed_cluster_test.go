@@ -38,7 +38,8 @@ func testMixedCluster(t *testing.T, versions ...programs) {
 		comets = append(comets, launch(t, c, p, "comet", "serve", append(gossip(t, c, "comet-"+p.version), patientSessions...)...))
 		balancers = append(balancers, launch(t, c, p, "balancer", "serve", append(gossip(t, c, "balancer-"+p.version), patientChecks...)...))
 	}
-	clients := map[string]*wire.Client{}
+	// Subscribers do not publish, because the response to a publish may carry messages, and overtake that to a poll.
+	clients, publishers := map[string]*wire.Client{}, map[string]*wire.Client{}
 	for _, balancer := range balancers {
 		balancer.awaitHealthy(t, len(comets))
 		wire.New(t, balancer.url()).MustHandshake()
@@ -46,13 +47,15 @@ func testMixedCluster(t *testing.T, versions ...programs) {
 		socket.MustHandshake()
 		socket.Close()
 		for _, comet := range comets {
-			clients[comet.Name+" behind "+balancer.Name] = subscribe(t, comet, balancer, chatChannel)
+			name := comet.Name + " behind " + balancer.Name
+			clients[name] = subscribe(t, comet, balancer, chatChannel)
+			publishers[name] = subscribe(t, comet, balancer, "/quiet")
 		}
 	}
 	awaitLinks(t, clients)
 
 	want := []string{"1", "2", "3", "4", "5"}
-	for sender, client := range clients {
+	for sender, client := range publishers {
 		for _, n := range want {
 			client.MustPublish(chatChannel, strconv.Quote(sender+": "+n))
 		}
