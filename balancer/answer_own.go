@@ -101,6 +101,7 @@ func (b *Balancer) writeOwnAnswer(ctx *fasthttp.RequestCtx, rq *request, o *outc
 		body = bayeux.AppendJSONP(nil, rq.callback, body)
 	}
 	ctx.SetBody(body)
+	rq.prependToAnswer(o.originalMessages)
 }
 
 // answerNonBayeux answers a request that has no Bayeux messages.

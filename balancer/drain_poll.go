@@ -169,8 +169,8 @@ func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision
 	switch {
 	case rq.migration != nil:
 		b.moveClientByAnswer(rq, d)
-	case rq.resentForShutdown:
-		rq.prependOriginalPollMessages()
+	case rq.isResentForShutdown():
+		rq.prependToAnswer(rq.originalPollMessages())
 	}
 	end()
 	b.recordCometAnswer(rq, d)

@@ -16,28 +16,28 @@ import (
 // the goroutine of its handler.
 type request struct {
 	fleet.RoutingKeys
-	ctx               *fasthttp.RequestCtx // until its answer is written
-	rec               requestRecord
-	migration         *migration // moves its client to another comet; usually nil
-	original          *originalPoll
-	notOnDraining     bool             // the draining comet does not know the session
-	resentForShutdown bool             // the balancer is stopping and asks the comet for queued messages
-	originalConn      *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
-	conf              *configSnapshot  // the configuration, fixed for the whole request
-	messages          []bayeux.Message // nil when there are none to be answered one by one
-	callback          string           // the JSONP callback; empty for JSON
-	preflight         bool             // a CORS preflight of the Bayeux path
-	idempotency       idempotency
-	head              headers.Request
-	out               upstream.Request
-	body              *clientBody      // nil unless the body is streamed
-	auth              *connAuth        // nil unless the client connection is authenticated
-	watched           *fleet.Handshake // of the current attempt; nil unless the request begins a session
-	pausedAt          *backend         // of the server among whose pauseWaiters it counts, or nil
-	prior             *priorAttempt    // the result of sending it on the fast path, or nil
-	hold              time.Duration    // how long it may wait for a comet
-	wait              waitState
-	interrupted       waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
+	ctx           *fasthttp.RequestCtx // until its answer is written
+	rec           requestRecord
+	migration     *migration // moves its client to another comet; usually nil
+	original      *originalPoll
+	notOnDraining bool             // the draining comet does not know the session
+	originalConn  *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
+	resentAt      time.Time        // when originalConn was set
+	conf          *configSnapshot  // the configuration, fixed for the whole request
+	messages      []bayeux.Message // nil when there are none to be answered one by one
+	callback      string           // the JSONP callback; empty for JSON
+	preflight     bool             // a CORS preflight of the Bayeux path
+	idempotency   idempotency
+	head          headers.Request
+	out           upstream.Request
+	body          *clientBody      // nil unless the body is streamed
+	auth          *connAuth        // nil unless the client connection is authenticated
+	watched       *fleet.Handshake // of the current attempt; nil unless the request begins a session
+	pausedAt      *backend         // of the server among whose pauseWaiters it counts, or nil
+	prior         *priorAttempt    // the result of sending it on the fast path, or nil
+	hold          time.Duration    // how long it may wait for a comet
+	wait          waitState
+	interrupted   waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
 }
 
 // outcome describes the end of a request that no comet answered.
@@ -57,6 +57,8 @@ type outcome struct {
 	sessionLost bool
 	// retryAfter is how long the client should wait before retrying, if known.
 	retryAfter time.Duration
+	// originalMessages are those that the comet has written to a poll whose replacement has failed.
+	originalMessages []bayeux.Message
 }
 
 // relayFunc relays the answer that has begun on w to the client, releases w, and calls end when it is done. If
@@ -210,7 +212,7 @@ func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *
 	case replySessionMoved:
 		return b.forceMove(rq, c)
 	case replyReconnect:
-		return &outcome{why: ReasonStopping, reply: reply.Reconnect}
+		return &outcome{why: ReasonStopping, reply: reply.Reconnect, originalMessages: rq.originalPollMessages()}
 	default:
 		return &outcome{why: unknownOutcomeReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorCometLost), retryable: rq.idempotency == idempotent}
 	}

@@ -214,7 +214,7 @@ func (a *attempt) abortReason() *upstream.Failure {
 // judgeFailure returns the verdict on a failed send that started at began.
 func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict {
 	f := failedAttempt{
-		idempotency: a.rq.idempotency, bodyConsumed: a.rq.out.BodyConsumed, resentForShutdown: a.rq.resentForShutdown,
+		idempotency: a.rq.idempotency, bodyConsumed: a.rq.out.BodyConsumed, resentForShutdown: a.rq.isResentForShutdown(),
 		api: a.rq.API, resent: a.resent, redial: a.rq.conf.Limits.Redial,
 		keepsSessions: func() bool { return a.reportUnreachable(fail) }, hasOtherComet: a.findOtherComet,
 	}

@@ -45,7 +45,7 @@ func TestAttemptJudgesFailures(t *testing.T) {
 		}{
 			"it may be repeated":      {func(*request) {}, []failure{{upstream.Sent, 0}}, retrySameComet},
 			"its body is gone":        {func(rq *request) { rq.out.BodyConsumed = true }, []failure{{upstream.Sent, 0}}, replyOutcomeUnknown},
-			"it asks for what waits":  {func(rq *request) { rq.resentForShutdown = true }, []failure{{upstream.Timeout, 0}}, replyReconnect},
+			"it asks for what waits":  {func(rq *request) { rq.originalConn = new(upstream.Conn) }, []failure{{upstream.Timeout, 0}}, replyReconnect},
 			"no handshakes with TLS":  {func(*request) {}, []failure{{upstream.TLSTimeout, 0}, {upstream.TLSTimeout, redial}}, retrySameComet},
 			"another can take it":     {func(rq *request) { rq.Handshake = true }, []failure{{upstream.TLSTimeout, 0}, {upstream.TLSTimeout, redial}}, tryOtherComet},
 			"dials fail in two ways":  {func(rq *request) { rq.Handshake = true }, []failure{{upstream.DialTimeout, 0}, {upstream.TLSTimeout, redial}}, retrySameComet},

@@ -153,6 +153,7 @@ func (b *Balancer) isStopping() bool {
 //     comet then ends the poll, unless it is about to answer it.
 //   - At any other server, or if the comet ignores the half-close, the poll is resent with a timeout of 0. That ends the
 //     held poll and fetches the queued messages. Any messages written to the held poll in the meantime are added to the answer.
+//     (Faye's server holds the second poll too, until it has a message.)
 //     The first connection stays open until then, because CometD's server for Node.js writes the next message into a closed one.
 
 // Released clients return at once, and each costs a TLS handshake and a lookup. Polls are therefore
@@ -206,9 +207,12 @@ func (b *Balancer) releasePolls(ctx context.Context) {
 	}
 }
 
-// originalPollTimeout is how long to wait for the original poll to end once its replacement is answered. A comet
-// does both at the same time.
+// originalPollTimeout is the least time to wait for the original poll to end, once its replacement has ended. A comet ends
+// both at the same time.
 const originalPollTimeout = 100 * time.Millisecond
+
+// isResentForShutdown reports whether the balancer is stopping, and has asked the comet for the queued messages.
+func (rq *request) isResentForShutdown() bool { return rq.originalConn != nil }
 
 func (rq *request) closeOriginalPoll() {
 	if rq.originalConn != nil {
@@ -216,12 +220,8 @@ func (rq *request) closeOriginalPoll() {
 	}
 }
 
-// prependOriginalPollMessages prepends the messages in the answer to the original poll to the answer to its replacement.
-func (rq *request) prependOriginalPollMessages() {
-	if rq.connectMessage().ExtField("ack") != "" {
-		return // the comet has resent unacknowledged messages
-	}
-	messages := rq.originalPollMessages()
+// prependToAnswer puts messages before those of the answer.
+func (rq *request) prependToAnswer(messages []bayeux.Message) {
 	if len(messages) == 0 {
 		return
 	}
@@ -230,12 +230,22 @@ func (rq *request) prependOriginalPollMessages() {
 	}
 }
 
-// originalPollMessages returns the messages, other than replies, in the answer to the original poll.
+// originalPollMessages returns the messages, other than replies, in the answer to the original poll of a request that was
+// resent. It returns none if the client acknowledges messages, because the comet then resends them.
 func (rq *request) originalPollMessages() []bayeux.Message {
-	_ = rq.originalConn.Conn.SetReadDeadline(time.Now().Add(originalPollTimeout)) // fails only if the connection is closed
+	if !rq.isResentForShutdown() || rq.connectMessage().ExtField("ack") != "" {
+		return nil
+	}
 	br, answer := getReader(rq.originalConn), fasthttp.AcquireResponse()
 	defer putReader(br)
 	defer fasthttp.ReleaseResponse(answer)
+	// An answer that was in flight at the release may lag, and once it has begun it may be long.
+	conn, patience := rq.originalConn.Conn, rq.conf.StopTime/3
+	conn.SetReadDeadline(time.Now().Add(max(originalPollTimeout, min(upstream.ReleaseTime, patience)-time.Since(rq.resentAt))))
+	if _, err := br.Peek(1); err != nil {
+		return nil
+	}
+	conn.SetReadDeadline(time.Now().Add(patience))
 	if a, err := readAnswer(br, answer, 0); err != nil || a.Status != fasthttp.StatusOK {
 		return nil
 	}
@@ -259,7 +269,8 @@ func (rq *request) originalPollMessages() []bayeux.Message {
 // rewriteForShutdown rewrites the poll so that the comet answers at once with the queued messages. kept is the
 // connection on which the comet still holds the original.
 func (rq *request) rewriteForShutdown(kept *upstream.Conn) {
-	rq.resentForShutdown, rq.originalConn = true, kept
+	rq.resentAt = time.Now()
+	rq.originalConn = kept
 	rq.limitHoldTime(rq.connectMessage(), 0)
 	rq.out.Held = false
 	rq.out.Wait = min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout, rq.conf.StopTime/3)

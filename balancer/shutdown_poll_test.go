@@ -268,6 +268,46 @@ func TestListedCometHeedsHalfCloseOnceItGossips(t *testing.T) {
 	})
 }
 
+// The answer to the original poll is relayed even if it lags, or if the server never answers the second poll.
+func TestStopRelaysALateAnswerToTheOriginalPoll(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	for name, answersSecond := range map[string]bool{"second answered": true, "second unanswered": false} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				const connectReply = `{"id":"1","channel":"/meta/connect","successful":true}`
+				var held atomic.Int32
+				superseded := make(chan struct{})
+				a := newFakeComet(t, "a", nil)
+				a.serve(func(w http.ResponseWriter, r *http.Request) {
+					if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), `"advice":{"timeout":0}`) {
+						held.Add(1)
+						<-superseded
+						time.Sleep(upstream.ReleaseTime / 2)
+						io.WriteString(w, "["+queued+","+connectReply+"]")
+						return
+					}
+					close(superseded)
+					if !answersSecond {
+						<-r.Context().Done()
+					}
+					io.WriteString(w, "["+connectReply+"]")
+				})
+				cfg := quickConfig()
+				cfg.Comets = []string{a.url()}
+				cfg.StopTime = 6 * time.Second
+				b, stop := startForHandOver(t, false, cfg)
+				got := make(chan *httpResult, 1)
+				go func() { got <- b.post(connectBody("1", a.clientID())) }()
+				b.until("the poll is held", func() bool { return held.Load() == 1 })
+				stop()
+				if res := <-got; strings.Count(res.body, queued) != 1 || strings.Count(res.body, "/meta/connect") != 1 {
+					t.Errorf("the client got %s, want the message and one reply", res.body)
+				}
+			})
+		})
+	}
+}
+
 // If the comet does not answer the resent poll either, the balancer does, and the session lives on.
 func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
 	t.Parallel()
