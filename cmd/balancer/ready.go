@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer"
 )
 
@@ -17,18 +19,22 @@ const firstServerWait = 35 * time.Second
 // servers fail later, balancers that became unready together would add an outage of their own.
 type firstServer struct {
 	deadline time.Time // zero for a balancer that does not wait
-	found    atomic.Bool
+	log      *zap.Logger
+	isOver   atomic.Bool
 }
 
 // check returns an error while the balancer should wait.
 func (f *firstServer) check(servers func() []balancer.CometStatus) error {
-	if f.found.Load() || !time.Now().Before(f.deadline) {
+	if f.deadline.IsZero() || f.isOver.Load() {
 		return nil
 	}
-	if !slices.ContainsFunc(servers(), func(c balancer.CometStatus) bool { return c.LetsUsersIn }) {
-		return errors.New("no server has been found yet")
+	hasServer := slices.ContainsFunc(servers(), func(c balancer.CometStatus) bool { return c.LetsUsersIn })
+	if !hasServer && time.Now().Before(f.deadline) {
+		return errors.New("no server lets users in yet")
 	}
-	f.found.Store(true)
+	if wasOver := f.isOver.Swap(true); !wasOver && !hasServer {
+		f.log.Warn("reporting ready although no server lets users in", zap.Duration("waited", firstServerWait))
+	}
 	return nil
 }
 

@@ -95,6 +95,7 @@ func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.A
 	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
 	if len(set.Cluster.Join) > 0 {
 		p.firstServer.deadline = time.Now().Add(firstServerWait)
+		p.firstServer.log = log
 	}
 	if err := p.buildComponents(ctx, events, call, sighup); err != nil {
 		p.closeListeners()

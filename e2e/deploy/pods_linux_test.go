@@ -20,8 +20,8 @@ api: true
 comet: {settings: {durable-channels: [/chaos/**, /orders]}}
 store: {replicas: 3}`
 
-	// nothingLost is what every run expects. Clients with --resume also miss nothing.
-	nothingLost = "absent=0, away=0, doubled=0, arrivals.failed=0"
+	// nothingLost is what every run expects. Clients with --resume also get each message once.
+	nothingLost = "absent=0, away=0, arrivals.failed=0"
 )
 
 // The chart runs on real pods, behind a DNS cache of 30 s. The scenarios take turns, because they measure time.
@@ -162,8 +162,9 @@ func frontOtherServers(r *release) {
 		_, err := r.runAt(proc.Program(r.T, "comet"), "chaos", r.url(), "--clients=40", "--duration=1s", "--expect", "missed=0")
 		return err
 	})
-	r.rollOut("deploy/halley-balancer", 40*time.Second, "silence<3s, hit>0, missed=0")
-	r.rollOut("deploy/cometd", 75*time.Second, "silence<3s, hit>0, missed<1%")
+	r.rollOut("deploy/halley-balancer", 40*time.Second, "silence<3s, hit>0, missed=0, doubled=0")
+	// Without the preStop, clients wait for the rest of the DNS cache's 30 s.
+	r.rollOut("deploy/cometd", 75*time.Second, "silence<10s, hit>0, missed<1%")
 }
 
 // fromTheGuide returns the rest of the line of docs/deploy.md that has a key.

@@ -11,8 +11,8 @@ import (
 // then knows only dead servers although the new ones are well, which nothing else in its status would explain.
 
 // DeadNameAdvice says what to do about a DNS name whose addresses are all dead.
-const DeadNameAdvice = "if its servers were replaced, a DNS cache still has the old addresses; " +
-	"keep old servers running for longer than that cache plus twice dns-interval"
+const DeadNameAdvice = "check the port, and that the servers run; if they were just replaced, a DNS cache still has the old addresses, " +
+	"so keep old servers running for longer than that cache plus twice dns-interval"
 
 // isSilent reports whether nothing responds at the server's address. The caller holds Fleet.mu.
 func (c *Comet) isSilent() bool {
