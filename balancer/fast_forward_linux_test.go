@@ -272,7 +272,8 @@ func TestFastPathKeepsNothingThatItEnded(t *testing.T) {
 	postRaw(t, conn, connectBody("1", "x"))
 	b.untilFast("it waits", func(c *fastConn) bool { return c.cometConn != nil && c.cometConn.State == upstream.ConnWaiting })
 	b.inLoops(func(l *fastLoop) {
-		for _, p := range l.pools {
+		for pool, p := range l.pools {
+			pool.HeedsHalfClose.Store(true) // as if the comet were in the gossip
 			p.ReleasePolls(1)
 			for w := p.First; w != nil; w = w.Next {
 				w.Sock.ClearTimeout() // it may take as long as it likes

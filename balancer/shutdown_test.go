@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -407,7 +408,7 @@ func TestStopLeavesTimeToSubscribe(t *testing.T) {
 	})
 	t.Run("handed over", func(t *testing.T) {
 		testenv.Run(t, func(t *testing.T) {
-			b, stop := startForHandOver(t, testenv.Linux && !testenv.Virtual(t), cfg, newFakeComet(t, "a", echoSocket))
+			b, stop := startForHandOver(t, testenv.Linux && !testenv.Virtual(t) && !withoutFastPath, cfg, newFakeComet(t, "a", echoSocket))
 			test(t, b, stop)
 		})
 	})

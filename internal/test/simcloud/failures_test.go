@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
@@ -43,7 +44,9 @@ func TestMachineGoesSilent(t *testing.T) {
 	play(t, func(s *scene) {
 		began := time.Now()
 		s.victim.Swallow()
-		s.takes(0, 3*time.Second+atOnce, "new sessions avoid the victim", func() bool { return s.balancer.StatusOf(s.victim).State != "healthy" })
+		checks := balancer.DefaultConfig()
+		untilFailedCheck := checks.CheckInterval*11/10 + checks.CheckTimeout // the interval varies by a tenth
+		s.takes(0, untilFailedCheck+atOnce, "new sessions avoid the victim", func() bool { return s.balancer.StatusOf(s.victim).State != "healthy" })
 		s.takes(0, 5500*time.Millisecond-time.Since(began), "the victim is down", s.victimIsDown)
 		s.takes(0, reconnect+time.Second, "its clients have moved", s.movedAway) // a subscribe waits 1 s for the silent comet
 		s.victim.Heal()
