@@ -290,6 +290,7 @@ func TestDialStages(t *testing.T) {
 // answer reads the answer all the same.
 func TestReleasedAfterItWasSent(t *testing.T) {
 	p := NewPool(t, nil)
+	p.HeedsHalfClose.Store(true)
 	w, other := p.Take(true)
 	w.held = true
 	if fail := w.sendRequest(testRequest); fail != nil {
