@@ -60,7 +60,7 @@ func TestTokenReadsTheCometsFile(t *testing.T) {
 				t.Errorf("%s: got status %d, want %d: %s", flags, pub.status, want, pub.stderr)
 			}
 		}
-		misspelt := finish(t, "token", "--config", written(t, "comet.yaml", settings+"jwt-algoritms: [HS512]\n"), "ann")
+		misspelt := finish(t, "token", "--config", written(t, "comet.yaml", settings+"jwt-algorthm: [HS512]\n"), "ann")
 		if got := misspelt.stderr.String(); misspelt.status == 0 || !strings.Contains(got, "did you mean jwt-algorithms?") {
 			t.Errorf("with a misspelt setting, got status %d: %s", misspelt.status, got)
 		}

@@ -63,9 +63,9 @@ func (c *apiCaller) declare(s *cli.Settings) {
 
 // publish sends a message to a user or, if that is nil, to the channel's subscribers.
 func (c *apiCaller) publish(ctx context.Context, address string, user *string, channel string, data bayeux.RawJSON) error {
-	body := bayeux.RawJSON(`{"channel":`+bayeux.String(channel)+`,"data":`) + data + `}`
+	body := `{"channel":` + bayeux.String(channel) + `,"data":` + data + `}`
 	if user != nil {
-		body = body.With("user", bayeux.RawJSON(bayeux.String(*user)))
+		body = body.With("user", bayeux.String(*user))
 	}
 	_, err := c.call(ctx, http.MethodPost, address, "publish", string(body))
 	return err

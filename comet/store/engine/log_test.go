@@ -4,16 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestAbsentNodeCausesAFewWarnings(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		core, lines := observer.New(zap.InfoLevel)
 		l := newLogger(zap.New(core), nil)
 		for attempt := range 100 {

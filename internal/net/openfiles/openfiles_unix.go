@@ -19,7 +19,7 @@ func Limit() int {
 func AtLeast() int {
 	fd, err := unix.FcntlInt(uintptr(unix.Stderr), unix.F_DUPFD_CLOEXEC, 0)
 	switch {
-	case err == unix.EMFILE: //nolint:errorlint // a system call returns the bare number
+	case err == unix.EMFILE:
 		return Limit()
 	case err != nil:
 		return 0

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // stalledReader is a pipe whose reader waits until resume is closed.
@@ -51,7 +53,7 @@ func runServer(stderr io.Writer, serve func(*zap.Logger) error, args ...string) 
 
 // The count of dropped lines belongs to the process, so this test is not parallel.
 func TestBlockedLogDropsLinesAndSaysSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const lines, size = 100, 100 << 10
 		pipe := &stalledReader{resume: make(chan struct{})}
 		before := DroppedLogLines()
@@ -79,7 +81,7 @@ func TestBlockedLogDropsLinesAndSaysSo(t *testing.T) {
 
 func TestServerEndsDespiteABlockedLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		pipe := &stalledReader{resume: make(chan struct{})}
 		defer close(pipe.resume)
 		began := time.Now()
@@ -100,7 +102,7 @@ func TestServerLogsTheWarningsAboutItsSettings(t *testing.T) {
 		"--timeout=30 --log-level=error": "p serve: warning: --timeout: 30 without a unit",
 		"--timeout=30 --log-level=loud":  "p serve: warning: --timeout: 30 without a unit",
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			var said strings.Builder
 			runServer(&said, func(*zap.Logger) error { return nil }, strings.Fields(args)...)
 			if got := said.String(); !strings.Contains(got, want) || strings.Count(got, "without a unit") != 1 {

@@ -87,7 +87,7 @@ function testOver(transport) {
         const {messages} = await bob.client.history(room, {before: late.all[0].position, limit: 2});
         assert.deepEqual([late.data(), live.data(), messages.map(({data}) => data)], [[4, 5, 6], [6], [2, 3]]);
         assert.deepEqual([late.all[0].user, live.all[0].user, messages[0].user], Array(3).fill(`ann${id}`));
-        const ages = [...late.all, ...messages].map(({time}) => Date.now() - Date.parse(time));
+        const ages = [...late.all, ...messages].map(({time}) => Date.now() - Date.parse(time ?? ''));
         assert.ok(
             ages.every((age) => age >= 0 && age < 600_000),
             `the messages are ${ages} ms old`,
