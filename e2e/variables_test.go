@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -44,8 +45,8 @@ func TestOneEnvironmentForBothPrograms(t *testing.T) {
 		name, program string
 		variables     []string
 		more          string
-		secure        string   // the setting of the address where TLS is spoken, if any
-		first         []string // lines
+		secure        string // the setting of the address where TLS is spoken, if any
+		warnings      []string
 	}{
 		{"comet, the balancer's names", "comet", balancers, "", "listen", []string{ofBalancer}},
 		{"comet, the comet's names", "comet", comets, "", "listen", []string{ofBalancer}},
@@ -66,17 +67,19 @@ func TestOneEnvironmentForBothPrograms(t *testing.T) {
 			if c.secure != "" && ports[c.secure] == "" {
 				t.Errorf("nobody listens at %s: %v", c.secure, ports)
 			}
-			proc.Until(t, proc.Patience, "the first lines are read", func() error {
-				if n := strings.Count(p.Log(), "\n"); n < len(c.first) {
-					return fmt.Errorf("%d of %d are", n, len(c.first))
+			proc.Until(t, proc.Patience, "the warnings are logged", func() error {
+				var got []string
+				for line := range strings.Lines(p.Log()) {
+					var entry struct{ Warning string }
+					if json.Unmarshal([]byte(line), &entry) == nil && strings.Contains(entry.Warning, "ignore") {
+						got = append(got, entry.Warning)
+					}
+				}
+				if !slices.Equal(got, c.warnings) {
+					return fmt.Errorf("got %q, want %q", got, c.warnings)
 				}
 				return nil
 			})
-			for i, line := range strings.SplitN(p.Log(), "\n", len(c.first)+1)[:len(c.first)] {
-				if !strings.HasSuffix(line, "warning: "+c.first[i]) {
-					t.Errorf("line %d is %q, want %q", i+1, line, c.first[i])
-				}
-			}
 		})
 	}
 }
