@@ -67,7 +67,7 @@ func commandLines(text string) []string {
 }
 
 var (
-	subcommand = regexp.MustCompile(`(?m)^  ([a-z-]+) `)
+	subcommand = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) `)
 	helpFlag   = regexp.MustCompile(`(?m)^ +--([a-z0-9-]+)`)
 )
 
