@@ -165,6 +165,7 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 				s := startSweeper(t, nil)
 				session := shake(t, s)
 				time.Sleep(c.age)
+				synctest.Wait() // for a sweep that is due at the same moment
 				if c.socket {
 					session.sock = &socket{session: session}
 				} else {
