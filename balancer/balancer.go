@@ -7,6 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
@@ -20,9 +24,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 // Balancer is a reverse proxy for comets. Create it with [New], then run [Balancer.Run] and
@@ -31,8 +32,6 @@ type Balancer struct {
 	// Fixed after construction.
 	live          *liveConfig // the configuration; read it with conf
 	log           *zap.Logger
-	members       Members // nil without gossip
-	peers         *peerSet
 	fleet         *fleet.Fleet
 	stickTable    *sticktable.Table // maps learnt sessions to their comets
 	metrics       *metrics
@@ -43,7 +42,7 @@ type Balancer struct {
 	tunnels       *tunnel.Set // all of them
 	clients       *connSet
 	acceptMetrics *acceptMetrics
-	drains        *drainManager // comets that begin to drain
+	drains        *drainManager
 	accessMetrics *accesslog.Metrics
 	accessLog     *accesslog.Log                  // nil: none is written
 	handshaking   *handshakingConns               // connections still in the PROXY or TLS handshake
@@ -77,8 +76,6 @@ func New(cfg Config, members Members) (*Balancer, error) {
 	}
 	b := &Balancer{
 		live:          live,
-		members:       members,
-		peers:         newPeerSet(members),
 		log:           live.conf().Log,
 		metrics:       newMetrics(),
 		panics:        newPanicReporter(live.conf().Log),
@@ -91,11 +88,11 @@ func New(cfg Config, members Members) (*Balancer, error) {
 		lossBackoff:   lostsession.NewBackoff(),
 		tunnels:       tunnel.NewSet(),
 		clients:       newConnSet(),
-		drains:        newDrainManager(),
 		hangupPoller:  netpoll.New(),
 		loops:         eventloop.New(0),
 		stopping:      make(chan struct{}),
 	}
+	b.drains = newDrainManager(b, members)
 	b.stickTable = sticktable.New(func() (sessions int, life time.Duration) {
 		r := &live.conf().Routing
 		return r.LearnSessions, r.LearnTime
@@ -104,6 +101,7 @@ func New(cfg Config, members Members) (*Balancer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("balancer: %w", err)
 	}
+	b.drains.fleet = b.fleet
 	b.certs, err = newServerCerts(&live.conf().TLS)
 	if err != nil {
 		return nil, fmt.Errorf("balancer: %w", err)
@@ -121,8 +119,8 @@ func New(cfg Config, members Members) (*Balancer, error) {
 			return nil, fmt.Errorf("balancer: access-log: %w", err)
 		}
 	}
-	if b.peers.messenger != nil {
-		b.peers.messenger.Receive(b.receiveReport)
+	if b.drains.peers.messenger != nil {
+		b.drains.peers.messenger.Receive(b.drains.receiveReport)
 	}
 	return b, nil
 }
@@ -131,7 +129,7 @@ func (b *Balancer) fleetConfig() fleet.Config {
 	conf := b.conf()
 	return fleet.Config{
 		Settings: func() *fleet.Settings { return &b.snapshot().fleet },
-		Members:  b.fleetMembers(), CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
+		Members:  b.drains.fleetMembers(), CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
 		Check: b.checkComet, FindLearnt: b.stickTable.Find,
 		NewBackend: b.newBackend, Counts: func(name string) fleet.Counts { return b.metrics.forComet(name) }, Forget: b.metrics.forgetComet,
 		OnDown: b.handleCometDown, OnDrain: b.drains.enqueueComet, OnChange: func() { b.fast.resumeParked() },
@@ -162,11 +160,11 @@ func (b *Balancer) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { b.sweepIdleConns(ctx) })
-	background.Go(func() { b.runDrains(ctx) })
+	background.Go(func() { b.drains.runDrains(ctx) })
 	background.Go(func() { b.watchTLSFiles(ctx) })
-	if b.peers.messenger != nil {
-		background.Go(func() { b.runPeerReports(ctx) })
-		background.Go(func() { b.awaitPeerOrders(ctx) })
+	if b.drains.peers.messenger != nil {
+		background.Go(func() { b.drains.runPeerReports(ctx) })
+		background.Go(func() { b.drains.awaitPeerOrders(ctx) })
 	}
 	err := b.fleet.Run(ctx)
 	cancel()

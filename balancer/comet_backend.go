@@ -40,8 +40,8 @@ type backend struct {
 func backendOf(c *fleet.Comet) *backend { return c.Backend.(*backend) }
 
 // sharesSessions reports whether other servers can go on with the sessions of c. Halley's comets cannot.
-func (b *Balancer) sharesSessions(c *fleet.Comet) bool {
-	return b.conf().Routing.SharedSessions && !c.Gossips
+func (l *liveConfig) sharesSessions(c *fleet.Comet) bool {
+	return l.conf().Routing.SharedSessions && !c.Gossips
 }
 
 // newBackend creates a comet's backend, without dialling. It inherits the connections of old, the

@@ -1,14 +1,52 @@
 package balancer
 
 import (
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/valyala/fasthttp"
 )
 
 // This file tells the fleet what users experience at a server, which outweighs its health checks. Handshakes are in handshake.go,
 // and the faults of Bayeux requests in forward_failure.go.
+
+// answeredRequest is a request in the handler or on the fast path. Both call noteAnswerBegun and noteAnswerEnded for each response.
+type answeredRequest interface {
+	describer
+	// parsed returns the request with its routing keys and messages. The fast path keeps only its bytes, so this is rarely called.
+	parsed() *request
+	connSlot() *connSlot
+}
+
+func (rq *request) parsed() *request { return rq }
+
+// noteAnswerBegun is called when a server begins to respond to a request that was routed to it for a reason.
+func (b *Balancer) noteAnswerBegun(c *fleet.Comet, kind recordKind, why Reason) {
+	isOwnClient := why != ReasonDraining // otherwise the response tells whose client it is
+	if kind == recordPoll && isOwnClient && b.drains.movesRunning.Load() > 0 {
+		b.drains.notePollForDrain(c)
+	}
+	b.fleet.ReportAnswer(c)
+}
+
+// noteAnswerEnded draws all conclusions from a server's response, and records the request.
+func (b *Balancer) noteAnswerEnded(r *requestRecord, of answeredRequest) {
+	isInCensus := r.kind == recordPoll && b.drains.rebalancer.census.Load() != nil
+	if r.status >= fasthttp.StatusInternalServerError || r.serverError || r.sessionUnknown || isInCensus {
+		rq := of.parsed()
+		b.fleet.ReportFault(r.comet, faultOfStatus(r.status, rq.Kind, r.kind == recordPoll), &rq.RoutingKeys)
+		if r.hasFailedConnect() {
+			b.reportFailedConnect(r.comet, rq.ClientID)
+		}
+		if r.sessionUnknown {
+			of.connSlot().noteSessionLost(rq.ClientID)
+		} else if isInCensus {
+			b.countPollAnswered(rq, r)
+		}
+	}
+	b.recordRequest(r, of)
+}
 
 // noteBayeuxOutcome is called with the record of each request that a server has responded to.
 func noteBayeuxOutcome(r *requestRecord) {

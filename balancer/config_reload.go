@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"unicode"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
@@ -20,7 +22,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/clientip"
 	"github.com/halleycomet/halley/internal/web/origins"
-	"go.uber.org/zap"
 )
 
 // liveConfig holds the current configuration, which all parts of a balancer share and Reload replaces as a
@@ -173,7 +174,7 @@ func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error)
 	}
 	// Validate again: the settings that were kept must be compatible with the new ones.
 	next, err := newConfigSnapshot(cfg)
-	if err == nil && b.members == nil && !cfg.listsComets() {
+	if err == nil && b.drains.members == nil && !cfg.listsComets() {
 		err = errNoCometSource
 	}
 	if err != nil {

@@ -98,14 +98,14 @@ func (dr *drain) remainingClients() (polls, tunnels int64) {
 
 // notePollForDrain records that c has answered a poll. If c drains, the drain waits for that client's next poll. A
 // shared session has moved with this answer, since that poll goes to another server.
-func (b *Balancer) notePollForDrain(c *fleet.Comet) {
+func (m *drainManager) notePollForDrain(c *fleet.Comet) {
 	dr := backendOf(c.Current()).drain.Load()
 	if dr == nil {
 		return
 	}
 	dr.lastPoll.Store(time.Now().UnixNano())
-	if b.sharesSessions(c) && dr.mayMoveClients(b.fleet.Snapshot()) {
-		b.countMovedPoll(dr, false)
+	if m.live.sharesSessions(c) && dr.mayMoveClients(m.fleet.Snapshot()) {
+		m.countMovedPoll(dr, false)
 	}
 }
 
@@ -160,70 +160,12 @@ func (dr *drain) status() *DrainStatus {
 	return s
 }
 
-// drainManager holds the state shared by drains and rebalancing. It queues comets that have begun to drain, for
-// Balancer.runDrains.
-type drainManager struct {
-	wake   chan struct{} // buffer 1
-	active atomic.Int64  // comets that are being emptied
-	// movesRunning counts those and a rebalancing. While it is 0, the fast path need not look at either.
-	movesRunning atomic.Int64
-	rebalancer   rebalancer
-	arrivals     arrival.Tracker
-
-	mu sync.Mutex
-	// Guarded by mu.
-	queued []*fleet.Comet
-}
-
-func newDrainManager() *drainManager {
-	return &drainManager{wake: make(chan struct{}, 1), rebalancer: rebalancer{requested: make(chan struct{}, 1)}}
-}
-
-// enqueueComet is called when a comet begins to drain.
-func (m *drainManager) enqueueComet(c *fleet.Comet, why lifecycle.Cause) {
-	if why == lifecycle.CauseGoodbye || why == lifecycle.CauseSuperseded || why == lifecycle.CauseDenied {
-		return // it moves its clients itself
-	}
-	m.mu.Lock()
-	m.queued = append(m.queued, c)
-	m.mu.Unlock()
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
-
-func (m *drainManager) takeQueued() []*fleet.Comet {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	due := m.queued
-	m.queued = nil
-	return due
-}
-
-// runDrains empties the comets that drain, and rebalances, until ctx ends.
-func (b *Balancer) runDrains(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	running.Go(func() { b.runRebalancer(ctx) })
-	for {
-		for _, c := range b.drains.takeQueued() {
-			running.Go(func() { b.runDrain(ctx, c) })
-		}
-		select {
-		case <-b.drains.wake:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // runDrain drains one comet, until the comet stops draining or is down or gone. It begins anew if the kind of drain
 // changes, or if another has begun meanwhile, whose runDrain may have seen this one and given up.
-func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
+func (m *drainManager) runDrain(ctx context.Context, c *fleet.Comet) {
 	var restarted *drain
 	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
-		dr := newDrain(c, b.conf(), c.Load.Known(), b.drains.arrivals.NewMove())
+		dr := newDrain(c, m.live.conf(), c.Load.Known(), m.arrivals.NewMove())
 		dr.keepsClients = c.KeepsClients()
 		if restarted != nil {
 			dr.continueCounts(restarted)
@@ -232,7 +174,7 @@ func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
 			return // it drains already
 		}
 		restarted = nil
-		if b.emptyComet(ctx, dr) {
+		if m.emptyComet(ctx, dr) {
 			restarted = dr
 		}
 	}
@@ -240,62 +182,62 @@ func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
 
 // emptyComet carries out a drain for as long as it applies, also after the last client has left, in case another arrives.
 // mustRestart is that of updatePause.
-func (b *Balancer) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) {
+func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := dr.comet
-	b.drains.active.Add(1)
-	b.drains.movesRunning.Add(1)
+	m.active.Add(1)
+	m.movesRunning.Add(1)
 	var closing sync.WaitGroup
 	defer func() {
 		c.NoteEmptied(false)
 		backendOf(c).drain.Store(nil)
-		b.drains.active.Add(-1)
-		b.drains.movesRunning.Add(-1)
+		m.active.Add(-1)
+		m.movesRunning.Add(-1)
 		dr.arrivals.Close()
 		cancel()
 		closing.Wait()
 	}()
 	polls, tunnels := dr.remainingClients()
-	b.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
+	m.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
 		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
 	if !dr.keepsClients {
-		closing.Go(func() { b.closeTunnels(ctx, dr) })
-		closing.Go(func() { b.disconnectMoved(ctx, dr) })
+		closing.Go(func() { m.closeTunnels(ctx, dr) })
+		closing.Go(func() { m.disconnectMoved(ctx, dr) })
 	}
 	for forced, warned := false, false; waitDrainTick(ctx); {
 		if !dr.stillApplies() {
-			b.logDrainEnd(dr, "draining ended")
+			m.logDrainEnd(dr, "draining ended")
 			return false
 		}
 		now, moved := time.Now(), dr.arrivals.Advance()
-		if b.updatePause(dr, now) {
+		if m.updatePause(dr, now) {
 			return true
 		}
 		dr.updateMinRate(now)
 		if !warned && moved.Denied > 0 {
 			warned = true
-			b.log.Warn("moved clients are denied a new session; if only this server has their logins, use drain --keep", zap.String("comet", c.Name))
+			m.log.Warn("moved clients are denied a new session; if only this server has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
-		if !forced && dr.mustForceMoves(now) && dr.mayMoveClients(b.fleet.Snapshot()) {
+		if !forced && dr.mustForceMoves(now) && dr.mayMoveClients(m.fleet.Snapshot()) {
 			forced = true
 			backendOf(c).pool.InterruptPolls()
-			b.fast.interruptPolls(backendOf(c).pool)
+			m.interruptFastPolls(backendOf(c).pool)
 		}
 		done := dr.isQuiet(now) && moved.UnderWay == 0
 		if !dr.keepsClients && (done || forced) {
 			c.NoteEmptied(true)
 		}
 		if was := dr.done.Swap(done); done && !was {
-			b.logDrainEnd(dr, "drained")
+			m.logDrainEnd(dr, "drained")
 		}
 	}
 	return false
 }
 
-func (b *Balancer) logDrainEnd(dr *drain, what string) {
+func (m *drainManager) logDrainEnd(dr *drain, what string) {
 	polls, tunnels := dr.remainingClients()
 	s := dr.status()
-	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
+	m.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
 		zap.Int64("forced", s.Forced), zap.Int("denied", s.Denied),
 		zap.Int64("polls_left", polls), zap.Int64("tunnels_left", tunnels), zap.Int64("uploads_left", s.Uploads),
 		zap.Int64("downloads_left", s.Downloads), zap.Stringer("state", dr.comet.State()), zap.Duration("after", time.Since(dr.began)))
@@ -303,10 +245,10 @@ func (b *Balancer) logDrainEnd(dr *drain, what string) {
 
 // closeTunnels closes the tunnels to a draining comet, including new ones, as long as another comet can
 // take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
-func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
+func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
 	for sleep.For(ctx, drainTick/2) {
-		if set.Len() == 0 || !dr.mayMoveClients(b.fleet.Snapshot()) {
+		if set.Len() == 0 || !dr.mayMoveClients(m.fleet.Snapshot()) {
 			continue
 		}
 		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })

@@ -6,11 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 const (
@@ -82,14 +83,14 @@ func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID strin
 
 // disconnectMoved ends the sessions whose clients were moved, one after the other, until ctx
 // ends. Those that are left then expire by themselves.
-func (b *Balancer) disconnectMoved(ctx context.Context, dr *drain) {
+func (m *drainManager) disconnectMoved(ctx context.Context, dr *drain) {
 	tick := time.NewTicker(drainTick)
 	defer tick.Stop()
 	for {
 		for one, ok := dr.disconnects.popDue(time.Now()); ok && ctx.Err() == nil; one, ok = dr.disconnects.popDue(time.Now()) {
-			if err := sendOwnRequest(dr.comet, &one.out, b.conf().Limits.DialTimeout); err != nil {
-				b.metrics.leftToExpire.Inc()
-				b.log.Debug("could not end the old session of a moved client; it will expire", zap.String("comet", dr.comet.Name), zap.Error(err))
+			if err := sendOwnRequest(dr.comet, &one.out, m.live.conf().Limits.DialTimeout); err != nil {
+				m.metrics.leftToExpire.Inc()
+				m.log.Debug("could not end the old session of a moved client; it will expire", zap.String("comet", dr.comet.Name), zap.Error(err))
 			}
 		}
 		select {

@@ -5,10 +5,11 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
-	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
 // This file decides when the next client of a drain or a rebalancing may go: no faster than the drain's rate, no faster
@@ -73,8 +74,8 @@ func (b *Balancer) identifyClient(rq *request) arrival.Client {
 }
 
 // noteHandshake tells the moves that are under way what has happened to a client's handshake at a comet.
-func (b *Balancer) noteHandshake(c arrival.Client, at *fleet.Comet, e arrival.Event) {
-	b.drains.arrivals.Note(c, at.NameTag, e)
+func (m *drainManager) noteHandshake(c arrival.Client, at *fleet.Comet, e arrival.Event) {
+	m.arrivals.Note(c, at.NameTag, e)
 }
 
 // noteHandshakeSent is noteHandshake for a request on its way to a comet. The new WebSocket of a moved client is not

@@ -20,14 +20,14 @@ func (dr *drain) mayMoveClients(s *fleet.Snapshot) bool {
 
 // updatePause pauses or resumes a drain. It returns true if the drain has been paused beyond its time, and must begin anew, because
 // it would otherwise force all its clients on a server that has only just recovered.
-func (b *Balancer) updatePause(dr *drain, now time.Time) (mustRestart bool) {
+func (m *drainManager) updatePause(dr *drain, now time.Time) (mustRestart bool) {
 	wasPaused := dr.paused.Load()
-	isPaused := !dr.keepsClients && !dr.done.Load() && !b.fleet.Snapshot().CanTakeClientsOf(dr.comet)
+	isPaused := !dr.keepsClients && !dr.done.Load() && !m.fleet.Snapshot().CanTakeClientsOf(dr.comet)
 	switch {
 	case isPaused && !wasPaused:
-		b.log.Warn("drain paused", zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))
+		m.log.Warn("drain paused", zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))
 	case wasPaused && !isPaused && !dr.done.Load():
-		b.log.Info("drain resumed", zap.String("comet", dr.comet.Name))
+		m.log.Info("drain resumed", zap.String("comet", dr.comet.Name))
 		if now.After(dr.lastMoveDeadline()) {
 			return true
 		}

@@ -9,12 +9,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/valyala/fasthttp"
 )
 
 // This file rewrites polls that must not be held, because the comet is draining or has too many clients, or the
@@ -164,7 +165,7 @@ func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision
 		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errNotOnDrainingComet}
 	}
 	if rq.rec.kind == recordPoll && d.Reason == ReasonDraining {
-		b.notePollForDrain(d.Comet)
+		b.drains.notePollForDrain(d.Comet)
 	}
 	switch {
 	case rq.migration != nil:
@@ -188,14 +189,14 @@ func (b *Balancer) moveClientByAnswer(rq *request, d fleet.Decision) {
 	switch {
 	case connectReply == nil:
 		return
-	case b.sharesSessions(d.Comet):
+	case b.live.sharesSessions(d.Comet):
 		if m.round != nil && b.assignNextComet(rq, connectReply, d.Reason) { // a drain needs no new cookie
-			b.countMovedPoll(m.drain, false)
+			b.drains.countMovedPoll(m.drain, false)
 		}
 		return
 	case !connectReply.Successful:
 		if a, ok := bayeux.ParseAdvice(connectReply.Advice); ok && a.Reconnect == bayeux.ReconnectHandshake {
-			b.countMovedPoll(m.drain, false) // by the comet itself
+			b.drains.countMovedPoll(m.drain, false) // by the comet itself
 		}
 		return
 	case m.usesAck && !bare && !m.forced:
@@ -211,7 +212,7 @@ func (b *Balancer) moveClientByAnswer(rq *request, d fleet.Decision) {
 	lost := reply.SessionLost(connect)
 	connectReply.Raw = bayeux.RawJSON(lost.AppendJSON(nil))
 	rq.rewriteAnswer(replies)
-	b.countMovedPoll(m.drain, m.usesAck && !bare)
+	b.drains.countMovedPoll(m.drain, m.usesAck && !bare)
 }
 
 // rewriteAnswer replaces the answer's body with messages.
@@ -226,7 +227,7 @@ func (rq *request) rewriteAnswer(messages []bayeux.Message) {
 }
 
 // countMovedPoll counts a client that was moved by its poll.
-func (b *Balancer) countMovedPoll(dr *drain, forced bool) {
+func (m *drainManager) countMovedPoll(dr *drain, forced bool) {
 	dr.polls.Add(1)
 	counts := backendOf(dr.comet.Current()).counts
 	counts.moved[movedByPoll].Inc()
@@ -239,12 +240,12 @@ func (b *Balancer) countMovedPoll(dr *drain, forced bool) {
 // forceMove answers a poll that is broken off at the end of a drain and cannot be sent
 // again, because of what else is in its batch.
 func (b *Balancer) forceMove(rq *request, c *fleet.Comet) *outcome {
-	if b.sharesSessions(c) {
+	if b.live.sharesSessions(c) {
 		return &outcome{why: ReasonDrained, reply: reply.Reconnect}
 	}
 	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
 		dr.noteDeparture(b.identifyClient(rq))
-		b.countMovedPoll(dr, true)
+		b.drains.countMovedPoll(dr, true)
 	}
 	unsure := reply.Refusal(bayeux.ErrorCometLost)
 	return &outcome{why: ReasonDrained, reply: func(m *bayeux.Message) bayeux.Reply {
@@ -303,7 +304,7 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 		return d, false
 	}
 	isSetAside := func(c *fleet.Comet) bool {
-		continuesElsewhere := b.sharesSessions(c) && b.fleet.Snapshot().CanTakeClientsOf(c)
+		continuesElsewhere := b.live.sharesSessions(c) && b.fleet.Snapshot().CanTakeClientsOf(c)
 		return (backendOf(c).isBeingEmptied() || c.IsWorthAsking()) && !continuesElsewhere
 	}
 	c := b.fleet.CometBeforeDrain(rq.IP, isSetAside)

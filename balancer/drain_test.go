@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"golang.org/x/time/rate"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"golang.org/x/time/rate"
 )
 
 // A poll to a draining comet is answered at once, with the queued messages and a connect reply that moves the client,
@@ -449,7 +450,7 @@ func TestDrainBegunTwice(t *testing.T) {
 		first := to.drain.Load()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		b.runDrain(ctx, b.comet(left))
+		b.drains.runDrain(ctx, b.comet(left))
 		if ctx.Err() != nil {
 			t.Error("it was begun once more")
 		}
@@ -538,7 +539,7 @@ func TestDrainTimes(t *testing.T) {
 // The balancer runs a drain for every cause, except for comets that move their own clients.
 func TestDrainsThatAreBegun(t *testing.T) {
 	for why, want := range map[lifecycle.Cause]int{lifecycle.CauseGoodbye: 0, lifecycle.CauseSuperseded: 0, lifecycle.CauseAdmin: 1, lifecycle.CauseUnlisted: 1, lifecycle.CauseDenied: 0} {
-		ds := newDrainManager()
+		ds := &drainManager{wake: make(chan struct{}, 1)}
 		ds.enqueueComet(&fleet.Comet{}, why)
 		if got := len(ds.takeQueued()); got != want {
 			t.Errorf("%q: %d", why, got)

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/valyala/fasthttp"
 )
 
 // handleRequest is called with all bytes of the request read so far.
@@ -148,10 +149,7 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 	if a.SetsCookie {
 		answer = c.protectLogin(answer, body)
 	}
-	watched := c.kind == recordPoll && l.b.drains.movesRunning.Load() > 0
-	if watched {
-		l.b.notePollForDrain(c.comet)
-	}
+	l.b.noteAnswerBegun(c.comet, c.kind, c.reason)
 	c.addInFlight(-1)
 	c.permit.Release()
 	c.cometConn = nil
@@ -160,27 +158,13 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		began: c.began, ended: now, waited: now.Sub(c.began), comet: c.comet, reason: c.reason, kind: c.kind,
 		answeredBy: byComet, status: status, bytesIn: int64(c.bodyLen), bytesOut: int64(body),
 	}
-	r.noteSessionUnknown(answer[len(answer)-body:])
-	if r.sessionUnknown {
-		l.parseRequest(&l.rq, c.peer, c.tls, c.request)
-		c.slot.noteSessionLost(l.rq.ClientID)
-		l.b.lossBackoff.NoteLoss(l.rq.conf.addressKey(l.rq.IP), l.rq.ClientID, now) // a first loss; later ones leave the fast path
-	} else if watched && l.b.drains.rebalancer.census.Load() != nil {
-		sent, _ := l.parseRequest(&l.rq, c.peer, c.tls, c.request)
-		l.rq.messages, _ = bayeux.Parse(sent) // without them, the poll is not counted
-		r.answer = answer[len(answer)-body:]
-		l.b.countPollAnswered(&l.rq, &r)
+	r.answer = answer[len(answer)-body:]
+	r.noteSessionUnknown(r.answer)
+	if r.sessionUnknown { // a first loss, which is not delayed; later ones leave the fast path
+		rq := c.parsed()
+		l.b.lossBackoff.NoteLoss(rq.conf.addressKey(rq.IP), rq.ClientID, now)
 	}
-	l.b.fleet.ReportAnswer(c.comet)
-	if what := faultOfStatus(status, fleet.KindBayeux, c.kind == recordPoll); what != "" {
-		l.parseRequest(&l.rq, c.peer, c.tls, c.request) // the routing keys identify the reporting client
-		l.b.fleet.ReportFault(c.comet, what, &l.rq.RoutingKeys)
-	}
-	if r.hasFailedConnect() {
-		l.parseRequest(&l.rq, c.peer, c.tls, c.request)
-		l.b.reportFailedConnect(c.comet, l.rq.ClientID)
-	}
-	l.b.recordRequest(&r, c)
+	l.b.noteAnswerEnded(&r, c)
 	l.path.metrics.answers.Inc()
 	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {
 		answer = withHeader(answer, body, fasthttp.HeaderStrictTransportSecurity, hsts)
@@ -201,6 +185,16 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		c.close()
 	}
 }
+
+// parsed implements answeredRequest. The result is valid until the loop parses another request.
+func (c *fastConn) parsed() *request {
+	l := c.loop
+	body, _ := l.parseRequest(&l.rq, c.peer, c.tls, c.request)
+	l.rq.messages, _ = bayeux.Parse(body) // there are none in a form
+	return &l.rq
+}
+
+func (c *fastConn) connSlot() *connSlot { return c.slot }
 
 // withHeader returns a copy of answer with one more header.
 func withHeader(answer []byte, body int, name, value string) []byte {

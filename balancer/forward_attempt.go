@@ -44,16 +44,12 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	for {
 		began, w, fail := a.send(fresh)
 		if fail == nil {
-			if a.rq.rec.kind == recordPoll && a.Reason != ReasonDraining { // else the answer tells whose client it is
-				a.b.notePollForDrain(a.Comet)
-			}
-			a.b.fleet.ReportAnswer(a.Comet)
+			a.b.noteAnswerBegun(a.Comet, a.rq.rec.kind, a.Reason)
 			a.rq.rec.relayedFrom = a.Comet
 			fail = a.relay(w, a.Decision, end)
 			if fail == nil {
 				a.b.noteApplicationResponse(a.rq, a.Comet.Current())
 				a.b.protectLogin(a.rq, a.Comet)
-				a.b.fleet.ReportFault(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)
 				return delivered, nil
 			}
 		}

@@ -36,7 +36,7 @@ func TestSuccessorGetsTheStateAndWhatIsAdded(t *testing.T) {
 	for i := range 2500 {
 		old.stickTable.Learn(strconv.Itoa(i), tag)
 	}
-	old.receiveReport([]byte(`{"orders":{"clock":1,"comets":{"a":{"kind":1,"at":1}}}}`))
+	old.drains.receiveReport([]byte(`{"orders":{"clock":1,"comets":{"a":{"kind":1,"at":1}}}}`))
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	r, w := io.Pipe()
@@ -46,7 +46,7 @@ func TestSuccessorGetsTheStateAndWhatIsAdded(t *testing.T) {
 			t.Errorf("caught up with %d sessions and the order %v", n, o)
 		}
 		old.stickTable.Learn("late", tag)
-		old.receiveReport([]byte(`{"orders":{"clock":2,"comets":{"a":{"kind":2,"at":2}}}}`))
+		old.drains.receiveReport([]byte(`{"orders":{"clock":2,"comets":{"a":{"kind":2,"at":2}}}}`))
 		stop()
 	})
 	got, _ := next.stickTable.Find("late")
@@ -60,9 +60,9 @@ func FuzzStateOfAnotherBalancer(f *testing.F) {
 	f.Add([]byte(`{"sessions":[{"id":"x","comet":"12345678"},null]}` + "\nnull"))
 	b := newIdleBalancer(f)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		b.receiveReport(text)
+		b.drains.receiveReport(text)
 		_ = b.ReadState(bytes.NewReader(text), func() {})
-		if len(b.peers.reports) > maxPeers || len(b.buildReport().Orders.Comets) > 2*orders.Limit {
+		if len(b.drains.peers.reports) > maxPeers || len(b.drains.buildReport().Orders.Comets) > 2*orders.Limit {
 			t.Error("the state has outgrown its limits")
 		}
 	})

@@ -3,11 +3,12 @@ package balancer
 import (
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
-	"github.com/valyala/fasthttp"
 )
 
 // requestRecord is one finished request: all that the metrics and the access log say of it.
@@ -135,15 +136,7 @@ func (b *Balancer) recordCometAnswer(rq *request, d fleet.Decision) {
 	r := &rq.rec
 	r.answeredBy, r.comet, r.reason, r.bytesIn = byComet, d.Comet, d.Reason, rq.bodyBytesRead()
 	r.status = rq.ctx.Response.StatusCode()
-	if r.hasFailedConnect() {
-		b.reportFailedConnect(d.Comet, rq.ClientID)
-	}
-	if r.sessionUnknown {
-		rq.connSlot().noteSessionLost(rq.ClientID)
-	} else if r.kind == recordPoll {
-		b.countPollAnswered(rq, r)
-	}
-	b.recordRequest(r, rq)
+	b.noteAnswerEnded(r, rq)
 }
 
 // onRelayDone returns the function to call when a comet's answer has been relayed or has broken off. It

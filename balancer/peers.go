@@ -103,15 +103,15 @@ func (p *peerSet) keepReport(r *peerReport) {
 }
 
 // otherBalancers returns those that are live in the gossip, and those that have failed and not come back.
-func (b *Balancer) otherBalancers() (others []cluster.Node) {
-	if b.peers.messenger == nil {
+func (m *drainManager) otherBalancers() (others []cluster.Node) {
+	if m.peers.messenger == nil {
 		return nil
 	}
-	nodes := b.members.View().Nodes
+	nodes := m.members.View().Nodes
 	for i, n := range nodes {
 		newest := i+1 == len(nodes) || nodes[i+1].Name != n.Name || nodes[i+1].Role != n.Role
 		mayBeRunning := n.State.Live() || (n.State == cluster.Failed && newest)
-		if n.Role == cluster.RoleBalancer && n.Tag != b.peers.messenger.Tag() && mayBeRunning {
+		if n.Role == cluster.RoleBalancer && n.Tag != m.peers.messenger.Tag() && mayBeRunning {
 			others = append(others, n)
 		}
 	}
@@ -119,34 +119,34 @@ func (b *Balancer) otherBalancers() (others []cluster.Node) {
 }
 
 // livePeers returns the balancers with which reports are exchanged.
-func (b *Balancer) livePeers() []cluster.Node {
-	return slices.DeleteFunc(b.otherBalancers(), func(n cluster.Node) bool { return !n.State.Live() || !n.Receives })
+func (m *drainManager) livePeers() []cluster.Node {
+	return slices.DeleteFunc(m.otherBalancers(), func(n cluster.Node) bool { return !n.State.Live() || !n.Receives })
 }
 
-func (b *Balancer) receiveReport(message []byte) {
+func (m *drainManager) receiveReport(message []byte) {
 	r := &peerReport{received: time.Now()}
 	err := json.Unmarshal(message, r)
 	if err == nil {
-		err = b.fleet.MergeOrders(r.Orders)
+		err = m.fleet.MergeOrders(r.Orders)
 	}
 	if err != nil {
-		b.log.Debug("ignoring an invalid report of another balancer", zap.Error(err))
+		m.log.Debug("ignoring an invalid report of another balancer", zap.Error(err))
 		return
 	}
-	known := b.peers.findReport(r.From)
-	b.peers.keepReport(r)
-	b.followRebalanceOrder(r.Order)
+	known := m.peers.findReport(r.From)
+	m.peers.keepReport(r)
+	m.followRebalanceOrder(r.Order)
 	if known == nil || !maps.Equal(known.Orders.Comets, r.Orders.Comets) {
-		b.peers.reportSoon()
+		m.peers.reportSoon()
 	}
 }
 
 // buildReport reads the orders before the progress, so that the progress is never that of earlier orders.
-func (b *Balancer) buildReport() peerReport {
-	r := peerReport{From: b.peers.messenger.Tag(), Ready: b.Ready(), Orders: b.fleet.Orders(), Drains: map[string]DrainProgress{}}
-	r.rebalanceReport = b.drains.rebalancer.buildReport()
-	comets := sync.OnceValue(b.Comets)
-	for _, c := range b.fleet.Snapshot().Comets {
+func (m *drainManager) buildReport() peerReport {
+	r := peerReport{From: m.peers.messenger.Tag(), Ready: m.fleet.Snapshot().Ready, Orders: m.fleet.Orders(), Drains: map[string]DrainProgress{}}
+	r.rebalanceReport = m.rebalancer.buildReport()
+	comets := sync.OnceValue(m.statusOfComets)
+	for _, c := range m.fleet.Snapshot().Comets {
 		if r.Orders.Comets[c.Name].Drains() {
 			r.Drains[c.Name] = ProgressOfDrain(comets(), c.Name)
 		}
@@ -171,7 +171,7 @@ func (l *peerLink) needsReport(r peerReport) bool {
 }
 
 // runPeerReports sends reports until ctx ends.
-func (b *Balancer) runPeerReports(ctx context.Context) {
+func (m *drainManager) runPeerReports(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	tick := time.NewTicker(reportTick)
@@ -182,11 +182,11 @@ func (b *Balancer) runPeerReports(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-b.peers.wake:
+		case <-m.peers.wake:
 		}
-		before, report := links, sync.OnceValue(b.buildReport)
+		before, report := links, sync.OnceValue(m.buildReport)
 		links = map[string]*peerLink{}
-		for _, n := range b.livePeers() {
+		for _, n := range m.livePeers() {
 			l := before[n.Tag]
 			if l == nil {
 				l = &peerLink{}
@@ -194,20 +194,20 @@ func (b *Balancer) runPeerReports(ctx context.Context) {
 			links[n.Tag] = l
 			if l.needsReport(report()) {
 				l.busy.Store(true)
-				sending.Go(func() { b.sendReport(l, n, report()) })
+				sending.Go(func() { m.sendReport(l, n, report()) })
 			}
 		}
 	}
 }
 
-func (b *Balancer) sendReport(l *peerLink, to cluster.Node, r peerReport) {
+func (m *drainManager) sendReport(l *peerLink, to cluster.Node, r peerReport) {
 	defer l.busy.Store(false)
 	message, err := json.Marshal(r)
 	if err == nil {
-		err = b.peers.messenger.Send(to, message)
+		err = m.peers.messenger.Send(to, message)
 	}
 	if err != nil {
-		b.log.Debug("cannot report to another balancer", zap.String("balancer", to.Name), zap.Error(err))
+		m.log.Debug("cannot report to another balancer", zap.String("balancer", to.Name), zap.Error(err))
 		return
 	}
 	l.sent, l.sentAt = r, time.Now()
@@ -222,26 +222,26 @@ type membersWithOrders struct {
 func (m membersWithOrders) Synced() <-chan struct{} { return m.synced }
 
 // fleetMembers returns the gossip for the fleet, which routes nothing before it is synced.
-func (b *Balancer) fleetMembers() Members {
-	if b.peers.messenger == nil {
-		return b.members
+func (m *drainManager) fleetMembers() Members {
+	if m.peers.messenger == nil {
+		return m.members
 	}
-	return membersWithOrders{b.members, b.peers.synced}
+	return membersWithOrders{m.members, m.peers.synced}
 }
 
 // awaitPeerOrders waits until a balancer that starts has the orders of its peers. One peer that is ready has them all.
-func (b *Balancer) awaitPeerOrders(ctx context.Context) {
+func (m *drainManager) awaitPeerOrders(ctx context.Context) {
 	select {
-	case <-b.members.Synced():
+	case <-m.members.Synced():
 	case <-ctx.Done():
 		return
 	}
-	defer close(b.peers.synced)
-	b.peers.reportSoon()
+	defer close(m.peers.synced)
+	m.peers.reportSoon()
 	for began := time.Now(); time.Since(began) < firstReportTimeout; {
 		missing := false
-		for _, n := range b.livePeers() {
-			r := b.peers.findReport(n.Tag)
+		for _, n := range m.livePeers() {
+			r := m.peers.findReport(n.Tag)
 			if r != nil && r.Ready {
 				return
 			}
@@ -251,5 +251,5 @@ func (b *Balancer) awaitPeerOrders(ctx context.Context) {
 			return
 		}
 	}
-	b.log.Warn("no drain state received from the other balancers; check that they can reach this balancer's gossip port over TCP")
+	m.log.Warn("no drain state received from the other balancers; check that they can reach this balancer's gossip port over TCP")
 }

@@ -35,9 +35,9 @@ type PeerStatus struct {
 func (b *Balancer) Peers() []PeerStatus {
 	all := []PeerStatus{}
 	own, order := b.fleet.Orders(), b.drains.rebalancer.buildReport().Order
-	for _, n := range b.otherBalancers() {
+	for _, n := range b.drains.otherBalancers() {
 		p := PeerStatus{Name: n.Name, Gossip: n.Addr, State: PeerBehind}
-		switch r := b.peers.findReport(n.Tag); {
+		switch r := b.drains.peers.findReport(n.Tag); {
 		case !n.State.Live():
 			p.State = PeerLost
 		case !n.Receives:

@@ -53,16 +53,17 @@ func (s *RebalanceStatus) UnderWay() bool { return s != nil && s.Ended.IsZero() 
 // less, unless all are within a tenth of it. Clients move as in a drain, but none by force. If a rebalancing is under
 // way, that one goes on. [Balancer.Rebalancing] tells the progress. The [Balancer.Peers] do the same, one at a time.
 func (b *Balancer) Rebalance() error {
-	if !b.canRebalance() {
+	if !b.drains.canRebalance() {
 		return ErrFewComets
 	}
-	b.giveRebalanceOrder()
+	b.drains.giveRebalanceOrder()
 	return nil
 }
 
 // Rebalancing returns the status of the latest rebalancing, or nil if there has been none.
-func (b *Balancer) Rebalancing() *RebalanceStatus {
-	rb := &b.drains.rebalancer
+func (b *Balancer) Rebalancing() *RebalanceStatus { return b.drains.rebalancer.latestStatus() }
+
+func (rb *rebalancer) latestStatus() *RebalanceStatus {
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
 	if rb.status == nil {
@@ -110,8 +111,8 @@ type cometCondition struct {
 }
 
 // cometConditions returns the conditions of all comets, and whether clients are leaving a comet that drains.
-func (b *Balancer) cometConditions() (all []cometCondition, draining bool) {
-	for _, c := range b.fleet.Snapshot().Comets {
+func (m *drainManager) cometConditions() (all []cometCondition, draining bool) {
+	for _, c := range m.fleet.Snapshot().Comets {
 		state := c.State()
 		if state == lifecycle.Full {
 			state = lifecycle.Healthy // a comet at its limit goes back and forth between the two
@@ -162,13 +163,13 @@ func (w *loadWatch) restart(now time.Time) {
 }
 
 // sampleAndCheck takes a sample. It reports whether a period has ended in which the load was uneven on average.
-func (w *loadWatch) sampleAndCheck(b *Balancer, now time.Time, after time.Duration) bool {
-	if conditions, draining := b.cometConditions(); draining || w.sums == nil || !slices.Equal(conditions, w.conditions) {
+func (w *loadWatch) sampleAndCheck(m *drainManager, now time.Time, after time.Duration) bool {
+	if conditions, draining := m.cometConditions(); draining || w.sums == nil || !slices.Equal(conditions, w.conditions) {
 		w.conditions, w.backoff = conditions, 0
 		w.restart(now)
 		return false
 	}
-	sharers := b.fleet.Snapshot().LoadSharingComets()
+	sharers := m.fleet.Snapshot().LoadSharingComets()
 	w.samples++
 	for _, c := range sharers {
 		w.sums[c] += estimateClients(c)
@@ -187,7 +188,7 @@ func (w *loadWatch) sampleAndCheck(b *Balancer, now time.Time, after time.Durati
 }
 
 // runRebalancer rebalances when it is asked to, or the load has been uneven for Config.RebalanceAfter, until ctx ends.
-func (b *Balancer) runRebalancer(ctx context.Context) {
+func (m *drainManager) runRebalancer(ctx context.Context) {
 	tick := time.NewTicker(loadSampleInterval)
 	defer tick.Stop()
 	var watch loadWatch
@@ -195,17 +196,17 @@ func (b *Balancer) runRebalancer(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.drains.rebalancer.requested:
-			b.runRebalancing(ctx, *b.Rebalancing())
+		case <-m.rebalancer.requested:
+			m.runRebalancing(ctx, *m.rebalancer.latestStatus())
 			watch = loadWatch{}
 		case <-tick.C: // its time may be from before a rebalancing
-			switch now, after, last := time.Now(), b.conf().RebalanceAfter, b.Rebalancing(); {
+			switch now, after, last := time.Now(), m.live.conf().RebalanceAfter, m.rebalancer.latestStatus(); {
 			case after == 0, last != nil && last.Stopped:
 				watch = loadWatch{}
-			case watch.sampleAndCheck(b, now, after):
+			case watch.sampleAndCheck(m, now, after):
 				// Back off, in case the moved clients return or cannot be moved.
 				watch.backoff = min(watch.backoff+1, maxBackoff)
-				if b.runRebalancing(ctx, RebalanceStatus{Began: now, Automatic: true}) {
+				if m.runRebalancing(ctx, RebalanceStatus{Began: now, Automatic: true}) {
 					watch.backoff = 0
 				}
 				watch.restart(time.Now())
@@ -220,7 +221,7 @@ const maxRounds = 5
 // rebalancing is one run. It goes in rounds: count the clients, plan, move, let them arrive. A second round makes up for
 // clients that turned out to be unmovable or went astray, or for a change among the comets.
 type rebalancing struct {
-	b             *Balancer
+	m             *drainManager
 	census        *census
 	arrivals      *arrival.Move
 	status        RebalanceStatus
@@ -231,17 +232,17 @@ type rebalancing struct {
 }
 
 // runRebalancing runs a rebalancing to its end, and reports whether the load is even then.
-func (b *Balancer) runRebalancing(ctx context.Context, status RebalanceStatus) (even bool) {
-	rb := &b.drains.rebalancer
-	r := &rebalancing{b: b, census: newCensus(), arrivals: b.drains.arrivals.NewMove(), status: status, published: !status.Automatic}
-	rb.queued.Store(int64(b.fleet.Now()))
+func (m *drainManager) runRebalancing(ctx context.Context, status RebalanceStatus) (even bool) {
+	rb := &m.rebalancer
+	r := &rebalancing{m: m, census: newCensus(), arrivals: m.arrivals.NewMove(), status: status, published: !status.Automatic}
+	rb.queued.Store(int64(m.fleet.Now()))
 	defer rb.queued.Store(0)
 	rb.census.Store(r.census)
-	b.drains.movesRunning.Add(1)
+	m.movesRunning.Add(1)
 	ctx, cancel := context.WithCancel(ctx)
 	r.run(ctx)
 	r.arrivals.Close()
-	b.drains.movesRunning.Add(-1)
+	m.movesRunning.Add(-1)
 	rb.census.Store(nil)
 	cancel()
 	r.disconnecting.Wait()
@@ -253,21 +254,21 @@ func (b *Balancer) runRebalancing(ctx context.Context, status RebalanceStatus) (
 			what = "the load is still uneven"
 		}
 		if s.Stopped {
-			b.log.Warn("rebalancing stopped: most moved clients are denied a new session; check whether each login is valid on only one server")
+			m.log.Warn("rebalancing stopped: most moved clients are denied a new session; check whether each login is valid on only one server")
 		}
-		b.log.Info(what, zap.Int("moved", s.Moved), zap.Int("denied", s.Denied), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
+		m.log.Info(what, zap.Int("moved", s.Moved), zap.Int("denied", s.Denied), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
 	}
 	return r.status.Even
 }
 
 func (r *rebalancing) run(ctx context.Context) {
-	b := r.b
+	m := r.m
 	for rounds := 0; ; rounds++ {
 		before := r.conditions
 		if !r.waitUntilStable(ctx) {
 			return
 		}
-		comets := b.fleet.Snapshot().LoadSharingComets()
+		comets := m.fleet.Snapshot().LoadSharingComets()
 		loads := r.countLoads(comets)
 		plan := spread.Even(loads)
 		if !slices.Equal(before, r.conditions) {
@@ -278,12 +279,12 @@ func (r *rebalancing) run(ctx context.Context) {
 		if r.status.Even || r.status.Stopped || isNotWorthStarting {
 			return
 		}
-		r.published = b.drains.rebalancer.publishStatus(r.status)
+		r.published = m.rebalancer.publishStatus(r.status)
 		if !r.published || rounds == maxRounds || r.budget == 0 || !plan.Worthwhile(loads) {
 			return
 		}
-		b.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
-		r.runRound(ctx, b.newRebalanceRound(comets, loads, plan, r.budget, r.arrivals))
+		m.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
+		r.runRound(ctx, m.newRebalanceRound(comets, loads, plan, r.budget, r.arrivals))
 	}
 }
 
@@ -292,13 +293,13 @@ func (r *rebalancing) run(ctx context.Context) {
 // peer's turn does not count.
 func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 	calm := time.Now()
-	patience := r.b.conf().DrainTime + 2*maxPollGap
+	patience := r.m.live.conf().DrainTime + 2*maxPollGap
 	deadline := calm.Add(patience)
 	for waitDrainTick(ctx) && time.Now().Before(deadline) {
-		if r.b.isPeersTurn() {
+		if r.m.isPeersTurn() {
 			calm, deadline = time.Now(), time.Now().Add(patience)
 		}
-		conditions, draining := r.b.cometConditions()
+		conditions, draining := r.m.cometConditions()
 		if draining || (r.conditions != nil && !slices.Equal(conditions, r.conditions)) {
 			calm = time.Now()
 			if r.status.Automatic {
@@ -335,17 +336,17 @@ func (r *rebalancing) countLoads(comets []*fleet.Comet) []spread.Load {
 
 // runRound carries out a round, and waits for its clients to arrive. It breaks off when the comets change.
 func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
-	b, rb := r.b, &r.b.drains.rebalancer
+	m, rb := r.m, &r.m.rebalancer
 	rb.round.Store(ro)
 	defer rb.round.Store(nil)
 	for _, s := range ro.sources {
-		r.disconnecting.Go(func() { b.disconnectMoved(ctx, s.drain) })
+		r.disconnecting.Go(func() { m.disconnectMoved(ctx, s.drain) })
 	}
-	deadline, before := time.Now().Add(b.conf().DrainTime), r.status.Moved
+	deadline, before := time.Now().Add(m.live.conf().DrainTime), r.status.Moved
 	for over := false; !over; {
-		conditions, draining := b.cometConditions()
+		conditions, draining := m.cometConditions()
 		underWay := r.checkArrivals()
-		if draining || r.status.Stopped || b.isPeersTurn() || !slices.Equal(conditions, r.conditions) || time.Now().After(deadline) {
+		if draining || r.status.Stopped || m.isPeersTurn() || !slices.Equal(conditions, r.conditions) || time.Now().After(deadline) {
 			ro.stop()
 		}
 		for _, s := range ro.sources {

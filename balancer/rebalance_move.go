@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -14,7 +16,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -63,12 +64,12 @@ type moveTicket struct {
 	issued   time.Time
 }
 
-func (b *Balancer) newRebalanceRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
-	ro := &rebalanceRound{fleet: b.fleet, budget: budget}
+func (m *drainManager) newRebalanceRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
+	ro := &rebalanceRound{fleet: m.fleet, budget: budget}
 	for i, c := range comets {
 		switch n := plan[i]; {
 		case n < 0:
-			dr := newDrain(c, b.conf(), int64(-n), arrivals)
+			dr := newDrain(c, m.live.conf(), int64(-n), arrivals)
 			dr.forRebalance = true
 			ro.sources = append(ro.sources, &moveSource{drain: dr, tunnels: backendOf(c).tunnels.All(), left: -n})
 		case n > 0:
@@ -204,7 +205,7 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 func (b *Balancer) routeByTicket(rq *request, d fleet.Decision) fleet.Decision {
 	ro, s := b.drains.rebalancer.round.Load(), rq.wait.socket
 	mayBeginSession := rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
-	followsExistingSession := s != nil && !rq.Rehandshake && !s.resumes
+	followsExistingSession := s != nil && !rq.Rehandshake && s.state != socketResuming
 	if ro == nil || d.Comet == nil || !mayBeginSession || followsExistingSession {
 		return d
 	}

@@ -39,13 +39,13 @@ func (rb *rebalancer) buildReport() rebalanceReport {
 }
 
 // giveRebalanceOrder has this balancer and its peers rebalance.
-func (b *Balancer) giveRebalanceOrder() {
-	defer b.peers.reportSoon()
-	order := rebalanceOrder{At: b.fleet.Now()}
-	for _, n := range b.livePeers() {
+func (m *drainManager) giveRebalanceOrder() {
+	defer m.peers.reportSoon()
+	order := rebalanceOrder{At: m.fleet.Now()}
+	for _, n := range m.livePeers() {
 		order.To = append(order.To, n.Tag)
 	}
-	rb := &b.drains.rebalancer
+	rb := &m.rebalancer
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
 	rb.order = order
@@ -53,11 +53,11 @@ func (b *Balancer) giveRebalanceOrder() {
 }
 
 // followRebalanceOrder follows a peer's order, once.
-func (b *Balancer) followRebalanceOrder(order rebalanceOrder) {
-	if !order.appliesTo(b.peers.messenger.Tag(), b.fleet.Now()) || !b.canRebalance() {
+func (m *drainManager) followRebalanceOrder(order rebalanceOrder) {
+	if !order.appliesTo(m.peers.messenger.Tag(), m.fleet.Now()) || !m.canRebalance() {
 		return
 	}
-	rb := &b.drains.rebalancer
+	rb := &m.rebalancer
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
 	if order.At > rb.followed {
@@ -65,7 +65,7 @@ func (b *Balancer) followRebalanceOrder(order rebalanceOrder) {
 	}
 }
 
-func (b *Balancer) canRebalance() bool { return len(b.fleet.Snapshot().LoadSharingComets()) >= 2 }
+func (m *drainManager) canRebalance() bool { return len(m.fleet.Snapshot().LoadSharingComets()) >= 2 }
 
 // requestRun asks for a rebalancing, unless one is under way. The caller holds mu.
 func (rb *rebalancer) requestRun(orderedAt orders.Stamp) {
@@ -82,14 +82,14 @@ func (rb *rebalancer) requestRun(orderedAt orders.Stamp) {
 
 // isPeersTurn reports whether a peer has a rebalancing that began before this balancer's. Two that begin at once hear
 // of each other while they count their clients, before either has moved any.
-func (b *Balancer) isPeersTurn() bool {
-	own := orders.Stamp(b.drains.rebalancer.queued.Load())
-	return slices.ContainsFunc(b.livePeers(), func(n cluster.Node) bool {
-		r := b.peers.findReport(n.Tag)
+func (m *drainManager) isPeersTurn() bool {
+	own := orders.Stamp(m.rebalancer.queued.Load())
+	return slices.ContainsFunc(m.livePeers(), func(n cluster.Node) bool {
+		r := m.peers.findReport(n.Tag)
 		if r == nil || r.Queued == 0 {
 			return false
 		}
-		winsTie := r.Queued == own && n.Tag < b.peers.messenger.Tag()
+		winsTie := r.Queued == own && n.Tag < m.peers.messenger.Tag()
 		return r.Queued < own || winsTie
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 	"unique"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -16,7 +18,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -49,27 +50,26 @@ type webSocket struct {
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	dialogue         dialogue.Dialogue
 	owner            *tunnelOwner // of the current tunnel
-	heldFrames       []byte       // the client's first bytes, until it is settled which comet gets them; then see saveHandshake
+	firstFrames      []byte       // the client's first bytes in a tunnel, until it is clear which comet gets them
+	savedHandshake   string       // see saveHandshake
 	targetSession    string       // the clientId of the session to continue with; empty for a new session
 	session          string       // the clientId of the last handshake or connect in the current tunnel, if any
 	moving           *moveState   // nil until it first leaves a comet
-	settled          bool         // the current comet gets the client's messages
-	sessionLost      bool         // the first message is for a session whose comet is down, or that the balancer has ended
+	state            socketState  // changed only by apply
 	hadSession       bool         // it has carried a session, so what its upgrade says may be out of date
-	resumes          bool         // the session that it had on its last comet goes on at any other
-	stale            bool         // a handshake was refused after that: the WebSocket is to be closed
 	handshakeAdvices uint8        // how often the client was advised to handshake since it lost its comet
 	redirects        uint8        // redirects in a row
 }
 
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
-	doubt        *doubtfulEnd        // set until a probe has shown whether the session is lost
-	formerComets []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
-	origin       *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
-	moves        recentMoves
-	browser      clientKey // by the cookie that the client has; it gets none from a repeated upgrade
-	returning    bool      // it was not accepted, and goes back to origin
+	waitingFrames []byte              // what the client has sent for its next comet
+	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
+	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
+	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
+	moves         recentMoves
+	browser       clientKey // by the cookie that the client has; it gets none from a repeated upgrade
+	returning     bool      // it was not accepted, and goes back to origin
 }
 
 // prepareMove makes sure that s.moving is set.
@@ -127,8 +127,11 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 		s.moving.formerComets = slices.DeleteFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
 		s.moving.origin, s.moving.returning = nil, false
 	}
-	s.dialogue, s.owner, s.settled, s.heldFrames, s.handshakeAdvices = dlg, o, false, nil, 0
+	s.dialogue = dlg
+	s.owner = o
+	s.handshakeAdvices = 0
 	s.session = ""
+	s.apply(socketAttached)
 	return s
 }
 
@@ -150,37 +153,53 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 		return v
 	}
 	idle := s.dialogue.Idle()
-	sent := s.dialogue.FromClient(p, now, !s.settled)
+	sent := s.dialogue.FromClient(p, now, s.state == socketDeciding)
 	v.Pass, v.Later, v.Work = p[:sent.Read], p[sent.Read:], sent.Work
-	if s.settled {
+	if s.state == socketRelaying {
 		return s.passToComet(v, &sent, idle, mayLeave)
 	}
-	s.targetSession = ""
-	if sent.First != nil {
-		s.targetSession = s.findSessionElsewhere(sent.First)
-		s.owner.mayPoll.Store(!reply.HasChannel(sent.First, bayeux.MetaHandshake))
-		if s.owner.mayPoll.Load() && len(sent.First) > 0 && scanner.LooksLikeFaye(&sent.First[0]) {
-			s.owner.unmovable.Store(true) // it handshakes over HTTP, and is placed by address
-		}
-	}
-	v.Leaves = (s.targetSession != "" || s.sessionLost) && mayLeave && s.redirects < maxRedirects
-	undecided := sent.Completed == 0 && s.dialogue.Readable()
-	awaitsRestOfFirstMessage := undecided && !s.dialogue.BetweenMessages() && len(s.heldFrames)+len(v.Pass) < maxFirstMessage
-	if v.Leaves || awaitsRestOfFirstMessage {
-		if v.Leaves {
-			s.redirects++
-		}
-		s.heldFrames, v.Pass = append(s.heldFrames, v.Pass...), nil
+	if sent.First != nil && s.leavesForFirstMessage(sent.First, mayLeave) {
+		s.firstFrames = append(s.firstFrames, v.Pass...)
+		v.Pass = nil
+		v.Leaves = true
 		return v
 	}
-	if s.heldFrames != nil {
-		v.Pass, s.heldFrames = append(s.heldFrames, v.Pass...), nil
+	undecided := sent.Completed == 0 && s.dialogue.Readable()
+	if awaitsRest := undecided && !s.dialogue.BetweenMessages() && len(s.firstFrames)+len(v.Pass) < maxFirstMessage; awaitsRest {
+		s.firstFrames = append(s.firstFrames, v.Pass...)
+		v.Pass = nil
+		return v
+	}
+	if s.firstFrames != nil {
+		v.Pass = append(s.firstFrames, v.Pass...)
+		s.firstFrames = nil
 	}
 	if undecided && s.dialogue.BetweenMessages() { // only pings and pongs
 		return v
 	}
-	s.settled, s.sessionLost, s.targetSession = true, false, ""
+	s.apply(socketSettled)
+	s.targetSession = ""
 	return s.passToComet(v, &sent, true, mayLeave)
+}
+
+// leavesForFirstMessage reports whether the WebSocket leaves its comet, because that does not have the session of the messages.
+func (s *webSocket) leavesForFirstMessage(messages []bayeux.Message, mayLeave bool) bool {
+	s.owner.mayPoll.Store(!reply.HasChannel(messages, bayeux.MetaHandshake))
+	if s.owner.mayPoll.Load() && len(messages) > 0 && scanner.LooksLikeFaye(&messages[0]) {
+		s.owner.unmovable.Store(true) // it handshakes over HTTP, and is placed by address
+	}
+	target, isLost := s.findSessionElsewhere(messages)
+	if (target == "" && !isLost) || !mayLeave || s.redirects >= maxRedirects {
+		return false
+	}
+	s.redirects++
+	s.targetSession = target
+	if isLost {
+		s.apply(socketLosesSession)
+	} else {
+		s.apply(socketNamesOtherComet)
+	}
+	return true
 }
 
 // passToComet follows the frames in v.Pass, which the present comet is about to get. wasIdle says that they begin with a
@@ -192,7 +211,10 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *dialogue.ClientResult, w
 		if isMovable && mayLeave && s.redirects < maxRedirects && s.shouldAvoidServer() {
 			s.redirects++
 			s.b.countMovedSocket(movedAvoided)
-			s.heldFrames, v.Pass, v.Leaves = slices.Clone(v.Pass), nil, true
+			s.savedHandshake = string(v.Pass)
+			s.apply(socketLosesSession)
+			v.Pass = nil
+			v.Leaves = true
 			return v
 		}
 		s.owner.placedForHandshake = false
@@ -207,13 +229,19 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *dialogue.ClientResult, w
 // HTTP, it can then be repeated at another comet. Its reply, or anything else from the client, ends that.
 func (s *webSocket) saveHandshake(frames []byte, single bool) {
 	if single && len(frames) <= maxFirstMessage && s.redirects < maxRedirects && s.dialogue.Handshaking() {
-		s.heldFrames = slices.Clone(frames)
+		s.savedHandshake = string(frames)
 	} else {
-		s.heldFrames, s.redirects = nil, 0
+		s.forgetHandshake()
 	}
 }
 
-func (s *webSocket) hasSavedHandshake() bool { return s.settled && s.heldFrames != nil }
+func (s *webSocket) hasSavedHandshake() bool { return s.savedHandshake != "" }
+
+// forgetHandshake is called when the client has got somewhere with its present comet.
+func (s *webSocket) forgetHandshake() {
+	s.savedHandshake = ""
+	s.redirects = 0
+}
 
 // checkDenial reports whether p denies the kept handshake, and another comet should get it. A comet does that when it is
 // leaving or full, and the client would only try again on the same WebSocket.
@@ -238,32 +266,30 @@ func (s *webSocket) checkDenial(p []byte) bool {
 	return true
 }
 
-// findSessionElsewhere returns the clientId of messages for a living comet that is not the present one. It notes if
-// their session is lost.
-func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID string) {
-	s.sessionLost = false
+// findSessionElsewhere returns the clientId of messages for a living comet that is not the present one. isLost reports that
+// their comet is down, or that the balancer has ended their session.
+func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID string, isLost bool) {
 	facts := scanner.FactsOf(messages)
 	if facts.Handshake || facts.ClientID == "" {
-		return ""
+		return "", false
 	}
 	switch c := s.b.fleet.Owner(facts.ClientID); {
 	case s.b.endedSessions.Has(facts.ClientID):
-		s.sessionLost = true
-		return ""
+		return "", true
 	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
-		return ""
+		return "", false
 	case !c.IsAlive():
-		s.sessionLost = true
-		return ""
+		return "", true
 	case s.owner != nil && c.Current() == s.owner.comet.Current():
-		return ""
+		return "", false
 	}
-	return facts.ClientID
+	return facts.ClientID, false
 }
 
 // FromComet implements tunnel.Mover.
 func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	if s.hasSavedHandshake() && mayLeave && s.checkDenial(p) {
+		s.apply(socketLosesSession)
 		return tunnel.Verdict{Leaves: true}
 	}
 	result := s.dialogue.FromComet(p)
@@ -271,24 +297,24 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	s.noteConnectError(result.ConnectError)
 	s.noteSession()
 	if result.Refused {
-		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)
+		s.b.drains.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)
 	}
 	if result.Refused && s.hadSession && mayLeave {
 		// The token of the upgrade may have expired. On a new WebSocket the client sends a fresh one, or is refused for good.
-		s.stale = true
+		s.apply(socketRefused)
 		return tunnel.Verdict{Leaves: true}
 	}
 	if result.NewSession != "" {
 		s.hadSession = true
 		s.session = result.NewSession
-		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Accepted)
+		s.b.drains.noteHandshake(s.owner.client, s.owner.comet, arrival.Accepted)
 		s.owner.comet.NoteSession(result.NewSession)
 		if !s.owner.comet.Gossips {
 			s.b.stickTable.Learn(result.NewSession, s.owner.comet.NameTag)
 		}
 	}
 	if s.hasSavedHandshake() && !s.dialogue.Handshaking() {
-		s.heldFrames, s.redirects = nil, 0
+		s.forgetHandshake()
 	}
 	return tunnel.Verdict{Work: result.Work}
 }

@@ -22,7 +22,7 @@ type doubtfulEnd struct {
 // needsProbe reports whether the comet has ended a tunnel in a way that leaves open whether the session is lost.
 func (s *webSocket) needsProbe(code wsframe.Code, now time.Time) bool {
 	c := s.owner.comet.Current()
-	isBroken := code == 0 && c.IsAlive() && !s.resumes // a shared session survives the move in either case
+	isBroken := code == 0 && c.IsAlive() && s.state != socketResuming // a shared session survives the move in either case
 	mayHaveStopped := code == wsframe.Normal && c.GetsSessions()
 	if !isBroken && !mayHaveStopped {
 		return false

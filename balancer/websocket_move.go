@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -18,7 +20,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
-	"github.com/valyala/fasthttp"
 )
 
 // This file takes a WebSocket from one comet to the next.
@@ -42,8 +43,8 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	if !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
-	s.resumes = s.b.sharesSessions(s.owner.comet)
-	if s.resumes && s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
+	resumes := s.b.live.sharesSessions(s.owner.comet)
+	if resumes && s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
 		return nil, false
 	}
 	if !s.dialogue.CanReplyToPending(now) {
@@ -53,13 +54,21 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	if len(s.moving.formerComets) > maxSocketMoves {
 		s.moving.formerComets = s.moving.formerComets[1:]
 	}
+	s.firstFrames = nil // dialogue still has any incomplete message
+	if !repeats {
+		s.savedHandshake = ""
+	}
+	if resumes {
+		s.apply(socketKeepsSession)
+	} else {
+		s.apply(socketLosesSession)
+	}
 	if repeats { // the next comet answers the handshake, and there is no session to lose
 		s.redirects++
 		s.b.countMovedSocket(moveReasonOf(why))
 		s.replyForLostComet()
 		return nil, true
 	}
-	s.heldFrames = nil // dialogue still has any incomplete message
 	if why == tunnel.None && s.needsProbe(code, now) {
 		s.moving.doubt = &doubtfulEnd{comet: s.owner.comet, code: code, opened: s.owner.began, ended: now}
 		return nil, true
@@ -72,7 +81,7 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 // TryMove has made sure that the replies can be given.
 func (s *webSocket) replyForLostComet() []byte {
 	replyTo := reply.LostUnanswered
-	if s.resumes {
+	if s.state == socketResuming {
 		replyTo = reply.ReconnectElsewhere
 	}
 	frame, _ := s.dialogue.ReplyToPending(time.Now(), replyTo)
@@ -137,7 +146,6 @@ func (s *webSocket) Pong() []byte { return s.dialogue.Pong() }
 
 // TakeClient implements tunnel.Mover.
 func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
-	s.prepareMove()
 	s.owner.clientMoved = true
 	tcp, ok := client.(*net.TCPConn)
 	if !ok {
@@ -147,18 +155,21 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.retain(), proxiedAddr: s.proxiedAddr, tls: s.tls, detached: s, unread: unread}
 	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
+	firstFrames := s.firstFrames
+	s.firstFrames = nil
 	switch {
-	case s.stale:
+	case s.state == socketStale:
 		s.b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
 		at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Restart), true
 		s.b.fast.adoptDetachedSocket(at)
-	case s.sessionLost: // its present comet would refuse a subscribe of Faye's, too
+	case s.state == socketWithoutSession && firstFrames != nil: // its present comet would refuse a subscribe of Faye's, too
 		s.b.countMovedSocket(movedSession)
 		s.dialogue.Reset()
-		s.heldFrames, at.unread = nil, slices.Concat(s.heldFrames, unread)
+		at.unread = slices.Concat(firstFrames, unread)
 		s.b.fast.adoptDetachedSocket(at)
-	case s.targetSession != "":
+	case s.state == socketRedirected:
 		s.b.countMovedSocket(movedSession)
+		s.moving.waitingFrames = firstFrames
 		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
 		s.b.fast.nextLoop().submitToServer(at, s.repeatUpgrade(unread))
 	default:
@@ -178,8 +189,9 @@ func (fp *fastPath) adoptDetachedSocket(s clientSocket) {
 // that a comet must get.
 func (s *webSocket) replyWithoutComet(messages []bayeux.Message) []byte {
 	facts := scanner.FactsOf(messages)
-	s.targetSession = s.findSessionElsewhere(messages)
-	if s.resumes && !facts.Handshake && !s.sessionLost {
+	var isLost bool
+	s.targetSession, isLost = s.findSessionElsewhere(messages)
+	if s.state == socketResuming && !facts.Handshake && !isLost {
 		s.targetSession = facts.ClientID
 	}
 	if s.targetSession != "" || facts.Handshake {
@@ -199,8 +211,8 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 	if s.hadSession {
 		age += ", " + endpoint.UpgradeUsed
 	}
-	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.heldFrames, unread)
-	s.heldFrames = nil
+	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.moving.waitingFrames, unread)
+	s.moving.waitingFrames = nil
 	return &handoff{unread: front, resumed: &parkedRequest{waitState: waitState{arrived: time.Now(), socket: s}}}
 }
 
@@ -216,7 +228,7 @@ func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo 
 func (b *Balancer) returnToFirstComet(ctx *fasthttp.RequestCtx, s *webSocket) {
 	s.moving.returning, s.redirects = true, maxRedirects
 	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
-		s.heldFrames = early
+		s.moving.waitingFrames = early
 		return dialogue.Answers{Progress: dialogue.Progress{Read: len(early)}}
 	})
 }
@@ -311,7 +323,7 @@ func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
 func (c *fastConn) serveDetached() {
 	defer contain.RecoverMarked(c.handlePanic)
 	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
-		if s := c.detached; len(s.heldFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
+		if s := c.detached; len(s.moving.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
 			c.handToServer(exitMoved, s.repeatUpgrade(c.sock.TakeBack()))
 			return
@@ -343,7 +355,7 @@ func (c *fastConn) handleFrames(p []byte) {
 		c.writeFrames(a.Frames)
 		c.closeDetached(wsframe.Restart, closedRefused)
 	default:
-		s.heldFrames = a.ForComet
+		s.moving.waitingFrames = a.ForComet
 		c.sock.PushBack(p[a.Read:])
 		c.writeFrames(a.Frames)
 	}

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
@@ -17,8 +20,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/contain"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/valyala/fasthttp"
 )
 
 // serveUpgrade serves an upgrade to WebSocket, of the Bayeux path or another.
@@ -61,7 +62,7 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 		defer rq.watched.End(resultOfStatus(a.Status, true))
 		if a.Status != fasthttp.StatusSwitchingProtocols {
 			if rq.Kind == fleet.KindBayeux && asksForLogin(a.Status) {
-				b.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
+				b.drains.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
 			}
 			fail := relayAfterHead(ctx, w, br, a, head, &rq.conf.Limits, &rq.rec, b.onRelayDone(rq, d, end), nil)
 			rq.ignoreAuthenticationStep()
@@ -210,7 +211,7 @@ func (o *tunnelOwner) hasBayeuxSession() bool {
 
 // noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
 func (o *tunnelOwner) noteDeparture(dr *drain) {
-	if o.hasBayeuxSession() && !o.b.sharesSessions(o.comet) {
+	if o.hasBayeuxSession() && !o.b.live.sharesSessions(o.comet) {
 		dr.noteDeparture(o.client)
 	}
 }
