@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/valyala/fasthttp"
 )
 
 // answerRelay passes the answer to a request on, with the cookie that was decided.
@@ -84,6 +85,12 @@ func relayAfterHead(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader
 	fail := func(err error) *upstream.Failure {
 		putReader(br)
 		return w.FailAnswer(err)
+	}
+	if rec.mayBeMisdirected {
+		if misdirected := checkMisdirected(w, answer, head, br.Buffered() == 0); misdirected != nil {
+			putReader(br)
+			return misdirected
+		}
 	}
 	ctx.Response.ResetBody() // left over from a broken answer
 	err := headers.SetResponse(ctx, answer.AppendHead(nil, head))

@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/whereabouts"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/netpoll"
@@ -60,6 +61,7 @@ type Balancer struct {
 	connLimiter   *connLimiter
 	lossBackoff   *lostsession.Backoff // tracks sessions that are lost right after their handshake
 	endedSessions lostsession.Ended    // sessions that the balancer has ended
+	whereabouts   whereabouts.Table    // sessions that have moved
 	ownSockets    atomic.Int64         // WebSockets that the balancer itself answers
 	acceptLog     loglimit.Limiter     // limits the warnings that there is no room for connections
 }
@@ -130,7 +132,7 @@ func (b *Balancer) fleetConfig() fleet.Config {
 	return fleet.Config{
 		Settings: func() *fleet.Settings { return &b.snapshot().fleet },
 		Members:  b.drains.fleetMembers(), CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
-		Check: b.checkComet, FindLearnt: b.stickTable.Find,
+		Check: b.checkComet, FindLearnt: b.stickTable.Find, FindMoved: b.whereabouts.Find,
 		NewBackend: b.newBackend, Counts: func(name string) fleet.Counts { return b.metrics.forComet(name) }, Forget: b.metrics.forgetComet,
 		OnDown: b.handleCometDown, OnDrain: b.drains.enqueueComet, OnChange: func() { b.fast.resumeParked() },
 	}

@@ -122,7 +122,7 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	return healthcheck.Run(ctx, to, by, dial)
 }
 
-// sweepIdleConns closes connections to comets that have been idle for too long.
+// sweepIdleConns closes connections to comets that have been idle for too long, and forgets old moves.
 func (b *Balancer) sweepIdleConns(ctx context.Context) {
 	// Tick often enough to notice when a reload shortens the limit.
 	every := func() time.Duration {
@@ -138,6 +138,7 @@ func (b *Balancer) sweepIdleConns(ctx context.Context) {
 			for _, c := range b.fleet.Snapshot().Comets {
 				backendOf(c).pool.Sweep(now)
 			}
+			b.whereabouts.Sweep(now)
 			tick.Reset(every())
 		}
 	}

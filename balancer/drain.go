@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/reasons"
 	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 const (
@@ -48,15 +49,18 @@ type drain struct {
 	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
 	forRebalance bool                // it is part of a rebalancing
 	disconnects  deferredDisconnects // has a lock of its own
+	// departedBefore is what the comet had counted before this drain; see followMoves.
+	departedBefore map[movewire.Reason]int64
 
 	// Safe for any goroutine.
-	returnedTurns atomic.Int64 // turns that were given back
-	lastPoll      atomic.Int64 // when one of its polls was last seen, in Unix nanoseconds
-	polls         atomic.Int64 // clients moved by their poll
-	tunnels       atomic.Int64 // tunnels closed
-	forced        atomic.Int64 // the subset of polls that may miss queued messages
-	paused        atomic.Bool  // see drain_pause.go
-	done          atomic.Bool  // no active client is left, and none is under way
+	returnedTurns atomic.Int64                // turns that were given back
+	lastPoll      atomic.Int64                // when one of its polls was last seen, in Unix nanoseconds
+	polls         atomic.Int64                // clients moved by their poll
+	tunnels       atomic.Int64                // tunnels closed
+	forced        atomic.Int64                // the subset of polls that may miss queued messages
+	moves         atomic.Pointer[MoveResults] // nil unless the comet takes part in moves
+	paused        atomic.Bool                 // see drain_pause.go
+	done          atomic.Bool                 // no active client is left, and none is under way
 }
 
 // newDrain creates a drain for c. sessions is an estimate of its session count.
@@ -127,6 +131,8 @@ type DrainStatus struct {
 	Forced int64 `json:"forced"`
 	// Denied counts the moved clients whose next handshake was refused for good, as when only this comet has their login.
 	Denied int `json:"denied"`
+	// Sessions is nil unless the server is one of Halley's comets whose sessions can move.
+	Sessions *MoveResults `json:"sessions,omitempty"`
 	// Uploads counts the requests with a body, other than Bayeux messages, that the comet has not finished.
 	Uploads int64 `json:"uploads"`
 	// Downloads counts the other application requests that it has not finished, such as downloads and slow pages.
@@ -151,7 +157,8 @@ func (dr *drain) status() *DrainStatus {
 	s := &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
 		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
-		Done: dr.done.Load() && !awaitsRequests && dr.keepsClients == dr.comet.KeepsClients(),
+		Sessions: dr.moves.Load(),
+		Done:     dr.done.Load() && !awaitsRequests && dr.keepsClients == dr.comet.KeepsClients(),
 	}
 	if dr.paused.Load() {
 		s.Paused = reasons.Explain(reasonNoOtherServer)
@@ -169,6 +176,8 @@ func (m *drainManager) runDrain(ctx context.Context, c *fleet.Comet) {
 		dr.keepsClients = c.KeepsClients()
 		if restarted != nil {
 			dr.continueCounts(restarted)
+		} else if !dr.keepsClients {
+			dr.departedBefore = m.giveOrder(c, movewire.Report, "").Departures
 		}
 		if !backendOf(c).drain.CompareAndSwap(nil, dr) {
 			return // it drains already
@@ -204,6 +213,10 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		closing.Go(func() { m.closeTunnels(ctx, dr) })
 		closing.Go(func() { m.disconnectMoved(ctx, dr) })
 	}
+	movesSessions := !dr.keepsClients && m.fleet.MoveKey(c) != ""
+	if movesSessions {
+		closing.Go(func() { m.followMoves(ctx, dr) })
+	}
 	for forced, warned := false, false; waitDrainTick(ctx); {
 		if !dr.stillApplies() {
 			m.logDrainEnd(dr, "draining ended")
@@ -220,10 +233,9 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		}
 		if !forced && dr.mustForceMoves(now) && dr.mayMoveClients(m.fleet.Snapshot()) {
 			forced = true
-			backendOf(c).pool.InterruptPolls()
-			m.interruptFastPolls(backendOf(c).pool)
+			m.endPolls(backendOf(c).pool, movesSessions)
 		}
-		done := dr.isQuiet(now) && moved.UnderWay == 0
+		done := dr.isQuiet(now) && moved.UnderWay == 0 && !dr.awaitsMoves()
 		if !dr.keepsClients && (done || forced) {
 			c.NoteEmptied(true)
 		}

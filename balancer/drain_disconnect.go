@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -74,6 +75,7 @@ func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID strin
 		one.out.Binding.Close()
 	}
 	from := rq.head
+	from.Move = "" // no session is looked for only to be ended
 	rq.encodeMessages([]bayeux.Message{bye}, &one.out, &from)
 	one.out.Head = from.AppendTo(nil, d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	if !rq.migration.drain.disconnects.add(one) {
@@ -88,7 +90,7 @@ func (m *drainManager) disconnectMoved(ctx context.Context, dr *drain) {
 	defer tick.Stop()
 	for {
 		for one, ok := dr.disconnects.popDue(time.Now()); ok && ctx.Err() == nil; one, ok = dr.disconnects.popDue(time.Now()) {
-			if err := sendOwnRequest(dr.comet, &one.out, m.live.conf().Limits.DialTimeout); err != nil {
+			if _, err := sendOwnRequest(dr.comet, &one.out, m.live.conf().Limits.DialTimeout); err != nil {
 				m.metrics.leftToExpire.Inc()
 				m.log.Debug("could not end the old session of a moved client; it will expire", zap.String("comet", dr.comet.Name), zap.Error(err))
 			}
@@ -101,11 +103,21 @@ func (m *drainManager) disconnectMoved(ctx context.Context, dr *drain) {
 	}
 }
 
-// sendOwnRequest sends a request of the balancer's own to a comet, and drops the answer.
-func sendOwnRequest(c *fleet.Comet, out *upstream.Request, dialTimeout time.Duration) error {
-	w, fail := backendOf(c).pool.RoundTrip(out, false, dialTimeout, func() *upstream.Failure { return nil })
+// sendOwnRequest sends a request of the balancer's own to a comet, and returns the body of the answer. The request must be safe
+// to repeat, because it is sent again if an idle connection turns out to be closed.
+func sendOwnRequest(c *fleet.Comet, out *upstream.Request, dialTimeout time.Duration) (body []byte, err error) {
+	abortReason := func() *upstream.Failure {
+		if outageOf(c.Current()) > out.Endures {
+			return &upstream.Failure{Stage: upstream.Down, Err: upstream.ErrInterrupted}
+		}
+		return nil
+	}
+	w, fail := backendOf(c).pool.RoundTrip(out, false, dialTimeout, abortReason)
+	if fail != nil && fail.Reused && (fail.Stage == upstream.Unsent || fail.Stage == upstream.Sent) {
+		w, fail = backendOf(c).pool.RoundTrip(out, true, dialTimeout, abortReason)
+	}
 	if fail != nil {
-		return fail
+		return nil, fail
 	}
 	br, answer := getReader(w), fasthttp.AcquireResponse()
 	defer fasthttp.ReleaseResponse(answer)
@@ -117,7 +129,7 @@ func sendOwnRequest(c *fleet.Comet, out *upstream.Request, dialTimeout time.Dura
 	}
 	putReader(br)
 	if err == nil && a.Status != fasthttp.StatusOK {
-		return fmt.Errorf("HTTP status %d", a.Status)
+		return nil, fmt.Errorf("HTTP status %d", a.Status)
 	}
-	return err
+	return bytes.Clone(answer.Body()), err
 }

@@ -23,9 +23,9 @@ type drainManager struct {
 	metrics *metrics
 	members Members // nil without gossip
 	peers   *peerSet
-	// statusOfComets is Balancer.Comets, and interruptFastPolls the fast path's counterpart of [upstream.Pool.InterruptPolls].
-	statusOfComets     func() []CometStatus
-	interruptFastPolls func(*upstream.Pool)
+	// These are the Balancer's Comets and endPolls.
+	statusOfComets func() []CometStatus
+	endPolls       func(to *upstream.Pool, keepsSessions bool)
 
 	wake   chan struct{} // buffer 1
 	active atomic.Int64  // comets that are being emptied
@@ -43,7 +43,7 @@ type drainManager struct {
 func newDrainManager(b *Balancer, members Members) *drainManager {
 	return &drainManager{
 		live: b.live, log: b.log, metrics: b.metrics, members: members, peers: newPeerSet(members),
-		statusOfComets: b.Comets, interruptFastPolls: func(p *upstream.Pool) { b.fast.interruptPolls(p) },
+		statusOfComets: b.Comets, endPolls: b.endPolls,
 		wake: make(chan struct{}, 1), rebalancer: rebalancer{requested: make(chan struct{}, 1)},
 	}
 }

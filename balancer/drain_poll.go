@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net/url"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // This file rewrites polls that must not be held, because the comet is draining or has too many clients, or the
@@ -30,7 +32,7 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason == ReasonDraining {
 		rq.head.Uncompressed = true // the answer tells whether the comet knows the session
 	}
-	if rq.rec.kind != recordPoll || rq.migration != nil {
+	if rq.rec.kind != recordPoll || rq.migration != nil || rq.searches > 0 {
 		return
 	}
 	dr := backendOf(d.Comet.Current()).drain.Load()
@@ -58,11 +60,35 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
 	}
+	if rq.prior == nil && b.releaseSession(rq, d, dr, &m) {
+		return // the comet will refuse the poll, which then follows the session
+	}
 	m.drain, m.usesAck, m.forced = dr, connect.ExtField("ack") != "", late
 	rq.migration = new(m)
 	rq.limitHoldTime(connect, 0)
 	rq.out.Immediate, rq.out.Wait = true, min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout)
 	rq.head.Uncompressed = true
+}
+
+// releaseSession has a comet release the session of a poll, and reports whether it did. m gets the ticket of a rebalancing.
+func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *migration) bool {
+	if b.fleet.MoveKey(d.Comet) == "" {
+		return false
+	}
+	if m.round != nil {
+		m.next = m.round.issueTicket(m.source, moveTicket{browser: clientKeyOf(b.fleet.BrowserID(rq.Cookie))})
+		if m.next == nil {
+			return false
+		}
+	}
+	rq.out.Worker.Blocking()
+	if !b.drains.giveOrder(d.Comet, movewire.Release, rq.ClientID).Released {
+		return false
+	}
+	rq.nextComet = m.next
+	dr.noteDeparture(b.identifyClient(rq))
+	b.drains.countMovedPoll(dr, false)
+	return true
 }
 
 // connectMessage is the /meta/connect of a poll.
@@ -135,7 +161,7 @@ type migration struct {
 	// In a rebalancing only.
 	round  *rebalanceRound
 	source *moveSource
-	next   *fleet.Comet // set once the answer moves the client
+	next   *fleet.Comet // set once the client has a ticket
 }
 
 // relayBuffered relays an answer that must be inspected in full: one that moves its client, or one from a
@@ -235,6 +261,18 @@ func (m *drainManager) countMovedPoll(dr *drain, forced bool) {
 		dr.forced.Add(1)
 		counts.moved[movedByForce].Inc()
 	}
+}
+
+// endPolls ends the polls that a comet still holds near the end of its drain. If their sessions are to go on, the comet must
+// answer them itself, or a message in flight could be lost. Their clients then poll again, and are moved at once.
+func (b *Balancer) endPolls(to *upstream.Pool, keepsSessions bool) {
+	if keepsSessions {
+		to.ReleasePolls(math.MaxInt)
+		b.fast.forLoopPools(to, func(p *upstream.LoopPool) { p.ReleasePolls(math.MaxInt) })
+		return
+	}
+	to.InterruptPolls()
+	b.fast.forLoopPools(to, func(p *upstream.LoopPool) { p.Fail(upstream.Drained, true) })
 }
 
 // forceMove answers a poll that is broken off at the end of a drain and cannot be sent

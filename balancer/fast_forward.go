@@ -64,6 +64,7 @@ func (c *fastConn) handleRequest(data []byte) {
 	c.comet, c.reason, c.cookie, c.bodyLen = d.Comet, d.Reason, d.RequestCookie, len(body)
 	c.kind, c.began = rq.rec.kind, l.events.Now()
 	c.idName, c.id = rq.head.IDHeader, rq.head.ID
+	rq.head.Move = l.b.moveHeader(rq, d.Comet)
 	l.out = rq.head.AppendTo(l.out[:0], d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	l.out = append(l.out, body...)
 	c.addInFlight(1)

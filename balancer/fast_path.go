@@ -9,13 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/valyala/fasthttp"
 )
 
 // fastPath serves the common case: one complete Bayeux request, over plain TCP or TLS, whose comet is
@@ -129,11 +130,11 @@ func (fp *fastPath) interruptRequests(u *upstream.Pool, outage upstream.Outage, 
 	})
 }
 
-// interruptPolls is the fast path's counterpart of [upstream.Pool.InterruptPolls].
-func (fp *fastPath) interruptPolls(u *upstream.Pool) {
+// forLoopPools has each event loop call f with its own connections to a comet.
+func (fp *fastPath) forLoopPools(u *upstream.Pool, f func(*upstream.LoopPool)) {
 	fp.postToLoops(func(l *fastLoop) {
 		if p := l.pools[u]; p != nil {
-			p.Fail(upstream.Drained, true)
+			f(p)
 		}
 	})
 }

@@ -3,13 +3,14 @@ package balancer
 import (
 	"time"
 
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 // request is one request of a client and what was found out about it. It belongs to
@@ -35,6 +36,8 @@ type request struct {
 	watched       *fleet.Handshake // of the current attempt; nil unless the request begins a session
 	pausedAt      *backend         // of the server among whose pauseWaiters it counts, or nil
 	prior         *priorAttempt    // the result of sending it on the fast path, or nil
+	searches      int              // how often its session was looked for; see followSession
+	nextComet     *fleet.Comet     // the one that a rebalancing has chosen for its session, or nil
 	hold          time.Duration    // how long it may wait for a comet
 	wait          waitState
 	interrupted   waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
@@ -103,15 +106,13 @@ func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 // tryComets sends a request to one comet after the other, until one answers it.
 func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 	var d fleet.Decision
+	var o *outcome
 	if rq.prior != nil {
 		d = rq.prior.Decision
-	} else {
-		if o := b.throttleRequest(rq); o != nil {
-			return o
-		}
-		d = b.routeOrWait(rq)
+	} else if o = b.throttleRequest(rq); o == nil {
+		d, o = b.routeToSession(rq, trail{})
 	}
-	for tried := 0; d.Comet != nil && tried < maxCometsTried; tried++ {
+	for tried := 0; o == nil && d.Comet != nil && tried < maxCometsTried+rq.searches; tried++ {
 		a := attempt{b: b, rq: rq, relay: relay, Decision: d}
 		v, fail := a.run()
 		if v == delivered {
@@ -122,13 +123,17 @@ func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 		case tryOtherComet:
 			d = a.otherComet
 		case reroute:
-			d = b.routeOrWait(rq)
+			d, o = b.routeToSession(rq, trail{})
+		case followMove:
+			d, o = b.routeToSession(rq, trail{absence: fail.Absence, at: d.Comet})
 		default:
 			return b.outcomeOf(rq, v, fail, d.Comet)
 		}
 		b.metrics.reroutes.WithLabelValues(fail.Stage.String()).Inc()
 	}
 	switch {
+	case o != nil:
+		return o
 	case d.Owner != nil:
 		return &outcome{why: d.Reason, reply: reply.SessionLost, sessionLost: true}
 	case d.Comet != nil: // one comet after the other has failed

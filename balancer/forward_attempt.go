@@ -151,6 +151,8 @@ func (a *attempt) prepareRequest(kept *upstream.Conn) {
 
 func (a *attempt) buildRequestHead() {
 	out := &a.rq.out
+	a.rq.head.Move = a.b.moveHeader(a.rq, a.Comet)
+	a.rq.rec.mayBeMisdirected = a.rq.head.Move != ""
 	out.Head = a.rq.head.AppendTo(out.Head[:0], a.Comet.Addr, a.rq.conf.Cookie.Name, a.RequestCookie)
 }
 

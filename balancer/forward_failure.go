@@ -4,10 +4,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/valyala/fasthttp"
 )
 
 // idempotency says whether a request can safely be sent twice.
@@ -30,6 +31,8 @@ const (
 	retrySameComet verdict = iota
 	// reroute: the comet is down, or effectively so; route the request again.
 	reroute
+	// followMove: find out where the session is now, and route the request again.
+	followMove
 	// replyOutcomeUnknown: answer that the outcome is unknown.
 	replyOutcomeUnknown
 	// replyRetryLater: tell the client to retry later.
@@ -116,6 +119,8 @@ func (f *failedAttempt) verdict() verdict {
 		if repeats {
 			return reroute
 		}
+	case upstream.Misdirected:
+		return followMove
 	case upstream.Released:
 		return replyReconnect
 	case upstream.StillHeld:

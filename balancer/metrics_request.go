@@ -31,11 +31,12 @@ type requestRecord struct {
 	// sniffer inspects the answer to a handshake; nil for other requests.
 	sniffer *sniffer
 	// answer is the body of the answer to a poll, or its beginning, if keepsAnswer is set.
-	answer         []byte
-	keepsAnswer    bool
-	hasMessages    bool // a poll got an array, and no web page
-	sessionUnknown bool // the comet told a poll that it does not know the session
-	serverError    bool // it replied to a poll with an error of its own
+	answer           []byte
+	keepsAnswer      bool
+	mayBeMisdirected bool // the comet takes part in moves; see checkMisdirected
+	hasMessages      bool // a poll got an array, and no web page
+	sessionUnknown   bool // the comet told a poll that it does not know the session
+	serverError      bool // it replied to a poll with an error of its own
 	// truncated: the answer broke off within its body.
 	truncated bool
 	// closeReason is why the balancer ended a tunnel; tunnel.None when it did not.

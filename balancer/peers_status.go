@@ -63,6 +63,8 @@ type DrainProgress struct {
 	Moved  int64 `json:"moved"`
 	Forced int64 `json:"forced"`
 	Denied int64 `json:"denied"`
+	// Sessions is as in [DrainStatus]. It covers all balancers, so it does not add up.
+	Sessions *MoveResults `json:"sessions,omitempty"`
 	// Polls, Tunnels, Uploads and Downloads count what is left.
 	Polls     int64 `json:"polls"`
 	Tunnels   int64 `json:"tunnels"`
@@ -85,6 +87,7 @@ func ProgressOfDrain(comets []CometStatus, name string) DrainProgress {
 		if d := c.Drain; d != nil { // otherwise the drain is just starting, or the comet moves its clients itself
 			p.Moved, p.Forced, p.Denied, p.Uploads, p.Done = d.Polls+d.Tunnels, d.Forced, int64(d.Denied), d.Uploads, d.Done
 			p.Downloads = d.Downloads
+			p.Sessions = d.Sessions
 			p.Paused = d.Paused
 			p.Overdue = d.Overdue
 		}
@@ -99,5 +102,6 @@ func (p DrainProgress) Add(q DrainProgress) DrainProgress {
 		Moved: p.Moved + q.Moved, Forced: p.Forced + q.Forced, Denied: p.Denied + q.Denied,
 		Polls: p.Polls + q.Polls, Tunnels: p.Tunnels + q.Tunnels, Uploads: p.Uploads + q.Uploads, Downloads: p.Downloads + q.Downloads,
 		Done: p.Done && q.Done, Paused: cmp.Or(p.Paused, q.Paused), Overdue: p.Overdue || q.Overdue,
+		Sessions: p.Sessions.fuller(q.Sessions),
 	}
 }

@@ -191,7 +191,9 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 	if a, _ := bayeux.ParseAdvice(connectReply.Advice); a.MultipleClients && why != ReasonClientID {
 		return false // the census has not seen the browser's other tab, whose poll is still held
 	}
-	m.next = m.round.issueTicket(m.source, moveTicket{browser: clientKeyOf(browser)})
+	if m.next == nil {
+		m.next = m.round.issueTicket(m.source, moveTicket{browser: clientKeyOf(browser)})
+	}
 	if m.next != nil && browser != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(m.next.NameTag, browser)))
 		if pin := b.fleet.MissingPin(&rq.RoutingKeys); pin != "" {
@@ -205,26 +207,51 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 func (b *Balancer) routeByTicket(rq *request, d fleet.Decision) fleet.Decision {
 	ro, s := b.drains.rebalancer.round.Load(), rq.wait.socket
 	mayBeginSession := rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
-	followsExistingSession := s != nil && !rq.Rehandshake && s.state != socketResuming
+	followsExistingSession := s != nil && !rq.Rehandshake && (s.state != socketResuming || rq.searches > 0)
 	if ro == nil || d.Comet == nil || !mayBeginSession || followsExistingSession {
 		return d
 	}
 	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))
-	ro.mu.Lock()
-	defer ro.mu.Unlock()
-	i := slices.IndexFunc(ro.tickets, func(t moveTicket) bool {
+	to := ro.takeTicket(func(t moveTicket) bool {
 		if s != nil {
 			return t.dialogue == &s.dialogue
 		}
 		return t.browser == browser && (browser != 0 || d.Reason == ReasonPlacedLoad)
 	})
-	if i < 0 {
+	if to == nil {
 		return d
+	}
+	return b.fleet.Steer(&rq.RoutingKeys, d, to)
+}
+
+// takeTicketOfMove returns the comet that a rebalancing has chosen for the session of a request, or nil.
+func (b *Balancer) takeTicketOfMove(rq *request) *fleet.Comet {
+	ro, s, chosen := b.drains.rebalancer.round.Load(), rq.wait.socket, rq.nextComet
+	rq.nextComet = nil
+	if ro == nil || (s == nil && chosen == nil) {
+		return chosen
+	}
+	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))
+	return ro.takeTicket(func(t moveTicket) bool {
+		if s != nil {
+			return t.dialogue == &s.dialogue
+		}
+		return t.dialogue == nil && t.browser == browser && t.to == chosen
+	})
+}
+
+// takeTicket removes the first ticket that matches, and returns its comet if that is still healthy.
+func (ro *rebalanceRound) takeTicket(matches func(moveTicket) bool) *fleet.Comet {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	i := slices.IndexFunc(ro.tickets, matches)
+	if i < 0 {
+		return nil
 	}
 	to := ro.tickets[i].to
 	ro.tickets = slices.Delete(ro.tickets, i, i+1)
 	if !to.Is(lifecycle.Healthy) {
-		return d
+		return nil
 	}
-	return b.fleet.Steer(&rq.RoutingKeys, d, to)
+	return to
 }

@@ -64,6 +64,7 @@ type webSocket struct {
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
 	waitingFrames []byte              // what the client has sent for its next comet
+	trail         trail               // what its last comet has said of the session, until that is followed
 	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
 	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
 	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
@@ -126,6 +127,7 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 	} else {
 		s.moving.formerComets = slices.DeleteFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
 		s.moving.origin, s.moving.returning = nil, false
+		s.moving.trail = trail{}
 	}
 	s.dialogue = dlg
 	s.owner = o
@@ -276,6 +278,8 @@ func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID st
 	switch c := s.b.fleet.Owner(facts.ClientID); {
 	case s.b.endedSessions.Has(facts.ClientID):
 		return "", true
+	case s.mayHaveMoved(facts.ClientID, c):
+		return facts.ClientID, false
 	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
 		return "", false
 	case !c.IsAlive():

@@ -40,12 +40,19 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	if s.b.isStopping() || !s.mayBeCometLoss(why, code) {
 		return nil, false
 	}
-	if !repeats && !s.moving.moves.allow(now) {
+	isPlanned := s.owner.absence != ""
+	if !repeats && !isPlanned && !s.moving.moves.allow(now) {
 		return nil, false
 	}
 	resumes := s.b.live.sharesSessions(s.owner.comet)
 	if resumes && s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
 		return nil, false
+	}
+	if isPlanned && s.dialogue.Subscribing() {
+		s.b.endedSessions.Add(s.session) // the comet may not have read that
+	} else if isPlanned {
+		resumes = true
+		s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
 	}
 	if !s.dialogue.CanReplyToPending(now) {
 		return nil, false
@@ -73,7 +80,11 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 		s.moving.doubt = &doubtfulEnd{comet: s.owner.comet, code: code, opened: s.owner.began, ended: now}
 		return nil, true
 	}
-	s.b.countMovedSocket(moveReasonOf(why))
+	if s.moving.trail.absence != "" {
+		s.b.countMovedSocket(movedWithSession)
+	} else {
+		s.b.countMovedSocket(moveReasonOf(why))
+	}
 	return s.replyForLostComet(), true
 }
 
@@ -104,10 +115,11 @@ func (s *webSocket) renewTicket() {
 
 // Reasons for which a WebSocket goes on with another comet, beside those of tunnel.CloseReason.
 const (
-	movedEnded   = "comet_ended" // the comet has ended its connection
-	movedSession = "session"     // the client's session is on another comet
-	movedDenied  = "denied"      // the comet has denied the handshake, because it is leaving or full
-	movedAvoided = "avoided"     // the client sends a handshake, and the comet fails those
+	movedEnded       = "comet_ended"  // the comet has ended its connection
+	movedSession     = "session"      // the client's session is on another comet
+	movedWithSession = "with_session" // the comet has released the session, which goes on at another
+	movedDenied      = "denied"       // the comet has denied the handshake, because it is leaving or full
+	movedAvoided     = "avoided"      // the client sends a handshake, and the comet fails those
 )
 
 func (b *Balancer) countMovedSocket(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }

@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // serveUpgrade serves an upgrade to WebSocket, of the Bayeux path or another.
@@ -166,6 +167,7 @@ type tunnelOwner struct {
 	endLoad     func()
 	dialogue    *dialogue.Dialogue // nil if the WebSocket is not read
 	clientMoved bool               // the WebSocket continues without the comet
+	absence     movewire.Absence   // what the comet has said of the session in its close frame
 	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.
 	placedForHandshake bool
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
@@ -230,6 +232,21 @@ func (o *tunnelOwner) OnCometData() {
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
 func (o *tunnelOwner) Refuse(message []byte) []byte { return reply.RefuseLate(message, o.dialogue) }
+
+// ReleaseOrder implements tunnel.Owner.
+func (o *tunnelOwner) ReleaseOrder() string {
+	if key := o.b.fleet.MoveKey(o.comet); key != "" && o.bayeux {
+		return movewire.ReleaseText(key)
+	}
+	return ""
+}
+
+// OnCometClose notes whether the session goes on elsewhere.
+func (o *tunnelOwner) OnCometClose(reason []byte) {
+	if o.b.fleet.MoveKey(o.comet) != "" {
+		o.absence = movewire.ParseAbsence(string(reason))
+	}
+}
 
 // OnPanic reports a panic in a parser.
 func (o *tunnelOwner) OnPanic(p *contain.Panic) { o.b.panics.report(p) }

@@ -46,7 +46,7 @@ func New(cfg Config) (*Cluster, error) {
 		cfg.Log = zap.NewNop()
 	}
 	node := Node{
-		Name: cfg.Name, Tag: cfg.Tag, Role: cfg.Role, URL: cfg.URL, State: Up, Version: cfg.Version,
+		Name: cfg.Name, Tag: cfg.Tag, Role: cfg.Role, URL: cfg.URL, State: Up, Version: cfg.Version, MoveKey: cfg.announcedMoveKey(),
 		Started: time.Now(),
 	}
 	count, table := &counters{}, newTable(cfg.GoneLimit)

@@ -34,6 +34,10 @@ type Config struct {
 	// or . _ + -
 	Version string
 
+	// MoveKey announces that the node takes part in moves of sessions. A comet's is the secret with which balancers prove
+	// themselves to it; package node sets it. A balancer always announces one. It has at most 64 letters and digits.
+	MoveKey string
+
 	// Bind is the address to listen on, "host:port", for both TCP and UDP. Port 0 means any port
 	// that is free for both. A host name is resolved when Run begins. An unspecified host
 	// (0.0.0.0, ::, empty) requires Advertise.
@@ -263,4 +267,12 @@ func splitAddr(addr string, minPort int) (host string, port int, err error) {
 func isUnspecifiedHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || (err == nil && ip.IsUnspecified())
+}
+
+// announcedMoveKey gives a balancer a key of no meaning, which only tells it from those of earlier releases.
+func (c *Config) announcedMoveKey() string {
+	if c.Role == RoleBalancer {
+		return "follows"
+	}
+	return c.MoveKey
 }

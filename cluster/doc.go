@@ -74,6 +74,7 @@
 //	id 11 version  up to 64 bytes of A-Z a-z 0-9 . _ + -; others are ignored
 //	id 12 store    likewise; see [StoreState]
 //	id 13 receives empty; present if the node takes messages of kind 3
+//	id 14 move key like the version; see [Config.MoveKey]
 //
 // Name, tag and role are required, and name and tag must match the node's name in the gossip. Unknown ids are
 // skipped, and higher versions are read the same way, so that nodes of different releases can form a cluster.

@@ -29,6 +29,7 @@ const (
 	fieldVersion  = 11
 	fieldStore    = 12
 	fieldReceives = 13
+	fieldMoveKey  = 14
 )
 
 // encodeMeta encodes a node's metadata. Config.Validate ensures that it fits in metaMax.
@@ -58,10 +59,11 @@ func encodeMeta(n Node) []byte {
 	if len(b) > metaMax {
 		return b[:required] // the longest URLs that Validate takes leave no room for a standing
 	}
+	b = appendPrintableField(b, fieldMoveKey, n.MoveKey)
 	return appendPrintableField(appendPrintableField(b, fieldVersion, n.Version), fieldStore, string(n.Store))
 }
 
-// appendPrintableField appends a field that is only shown to operators, if it is a word and there is room.
+// appendPrintableField appends an optional field, if it is a word and there is room.
 func appendPrintableField(b []byte, id byte, value string) []byte {
 	if printableWord(value) == "" || len(b)+2+len(value) > metaMax {
 		return b
@@ -116,6 +118,8 @@ func (n *Node) setField(id byte, value []byte) error {
 		n.URL = string(value)
 	case fieldReceives:
 		n.Receives = true
+	case fieldMoveKey:
+		n.MoveKey = printableWord(string(value))
 	case fieldVersion:
 		n.Version = printableWord(string(value))
 	case fieldStore:

@@ -115,6 +115,9 @@ type Node struct {
 	Version string
 	Store   StoreState
 
+	// MoveKey is empty unless the node takes part in moves of sessions; see [Config.MoveKey]. Do not show it to anybody.
+	MoveKey string `json:"-"`
+
 	// Receives reports whether the node takes messages; see [Cluster.Receive].
 	Receives bool
 

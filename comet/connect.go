@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // handleConnect handles /meta/connect. As in CometD, a connect is answered at once if it is the session's
@@ -72,6 +73,10 @@ func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Rep
 	default:
 		reply.Advice = s.adviceLocked()
 	}
+	if s.hasJustArrived {
+		s.hasJustArrived = false
+		reply.SetExt(movewire.Ext, bayeux.RawJSON("{}").With("comet", bayeux.String(s.srv.cfg.Name)))
+	}
 	reply.Successful = true
 	return reply
 }
@@ -111,6 +116,8 @@ func (s *Server) handshakeAdvice() *bayeux.Advice {
 // connectOutcomeLocked derives a connect's outcome from the session's current state.
 func (s *session) connectOutcomeLocked() outcome {
 	switch {
+	case s.isMoving():
+		return outcomeMessages // the client's next request finds out what has become of the session
 	case s.srv.isClosedTo(s), s.drainByReplyLocked():
 		return outcomeLeaving
 	case s.cut, s.state == StateExpired:
@@ -212,7 +219,7 @@ type heldConnect struct {
 func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.state.isLive() || s.srv.isClosedTo(s) {
+	if !s.state.isLive() || s.srv.isClosedTo(s) || s.isMoving() {
 		return false
 	}
 	h.replaced = h.number != 0 && h.number != s.connects
@@ -311,11 +318,11 @@ func (s *session) replyLocked(k *socket, reply bayeux.Reply) {
 // answerPoll finishes an HTTP connect, held or not, and returns the reply and the messages that
 // precede it. If a newer connect has arrived, the messages are left for that one, because the client
 // is waiting for its answer instead.
-func (s *session) answerPoll(reply bayeux.Reply, why outcome, number int) (bayeux.Reply, []*outgoing) {
+func (s *session) answerPoll(reply bayeux.Reply, why outcome, number int32) (bayeux.Reply, []*outgoing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	reply = s.connectReplyLocked(reply, why)
-	if number != 0 && number != s.connects {
+	if isSuperseded := number != 0 && number != s.connects; isSuperseded || s.isMoving() {
 		return reply, nil
 	}
 	if s.held == nil {

@@ -53,15 +53,17 @@ const (
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	defer s.durable.awaitAppends(ctx) // comets that do not read the store need the links for them
-	left = s.drainAll(ctx, s.sessions.clientSessions())
+	moves := s.mover.newDrainMoves()
+	left = s.drainAll(ctx, s.sessions.clientSessions(), moves)
+	moves.awaitEnd(ctx)
 	for s.calls.Busy() && ctx.Err() == nil { // those of clients that have gone
 		sleep.For(ctx, drainPause)
 	}
 	return left
 }
 
-// drainAll drains sessions at a limited rate, and returns how many were not done when ctx ended.
-func (s *Server) drainAll(ctx context.Context, waiting []*session) (left int) {
+// drainAll moves or drains sessions at a limited rate, and returns how many were not done when ctx ended.
+func (s *Server) drainAll(ctx context.Context, waiting []*session, moves *drainMoves) (left int) {
 	if len(waiting) == 0 {
 		return 0
 	}
@@ -71,8 +73,8 @@ func (s *Server) drainAll(ctx context.Context, waiting []*session) (left int) {
 	limit := rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond*drainPause.Seconds()))
 	var draining []drainingSession
 	for looked := began; len(waiting) > 0 && limit.Wait(ctx) == nil; waiting = waiting[1:] {
+		moves.moveOrDrain(ctx, waiting[0], lastTurn(ctx, began, len(waiting), perSecond))
 		now := time.Now()
-		s.drainSession(waiting[0])
 		draining = append(draining, drainingSession{waiting[0], now})
 		if now.Sub(looked) > drainPause {
 			draining, looked = s.stillDraining(draining), now
@@ -104,6 +106,16 @@ func drainRate(ctx context.Context, configured, sessions int) float64 {
 		perSecond = max(perSecond, float64(sessions)/seconds)
 	}
 	return perSecond
+}
+
+// lastTurn returns when the first of the sessions that are left must go, for all to begin in time. It is zero without a deadline.
+func lastTurn(ctx context.Context, began time.Time, left int, perSecond float64) time.Time {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return time.Time{}
+	}
+	seconds := drainShare*deadline.Sub(began).Seconds() - float64(left)/perSecond
+	return began.Add(time.Duration(seconds * float64(time.Second)))
 }
 
 // drainSession begins to drain a session, and ends it if its client can be told now.
@@ -166,7 +178,7 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	s.drain = max(s.drain, drainDue)
 	isBetweenRequests := s.held == nil && s.sock == nil
 	switch {
-	case s.drain == drainDone || isBetweenRequests || s.isNewWebSocketClientLocked() || s.hasCalls():
+	case s.drain == drainDone || isBetweenRequests || s.isNewWebSocketClientLocked() || s.hasCalls() || s.isMoving():
 		return nil, false
 	case !s.canMoveWithoutLossLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
@@ -243,6 +255,13 @@ func (k *socket) handleMovedClose() bool {
 	if session == nil || session.peer || k.moving {
 		return false
 	}
+	k.moving = true
+	k.endMovedSession(session, moveGrace)
+	return true
+}
+
+// endMovedSession sends the session's last messages and closes k. It waits for the results of calls, for at most grace.
+func (k *socket) endMovedSession(session *session, grace time.Duration) {
 	move := sync.OnceFunc(func() {
 		session.failCalls()
 		k.srv.unsubscribeAll(session)
@@ -250,13 +269,11 @@ func (k *socket) handleMovedClose() bool {
 			k.close(wsframe.GoingAway, "")
 		}
 	})
-	k.moving = true
-	late := time.AfterFunc(moveGrace, move)
+	late := time.AfterFunc(grace, move)
 	session.afterCalls(func() {
 		late.Stop()
 		move()
 	})
-	return true
 }
 
 // flushAndCloseSocket sends all that is queued over k, whatever it would otherwise wait for, and then closes k.
@@ -312,7 +329,7 @@ func (s *Server) StepBack(ctx context.Context, why func() string) {
 	defer s.steppedBack.Store(nil)
 	for ctx.Err() == nil {
 		moving, cancel := context.WithTimeout(ctx, stepBackDrain)
-		s.drainAll(moving, slices.DeleteFunc(s.sessions.clientSessions(), (*session).toldToMove))
+		s.drainAll(moving, slices.DeleteFunc(s.sessions.clientSessions(), (*session).toldToMove), nil)
 		cancel()
 		a.drained.Store(true)
 		sleep.For(ctx, stepBackSweep)

@@ -141,7 +141,7 @@ func (s *session) pauseCursorsLocked() {
 	}
 	f := s.follower
 	f.paused, f.stale = true, true
-	if _, queued := f.cursors.ReplayUnconfirmed(); queued && s.sock == nil && !s.usesAcksLocked() {
+	if _, queued := f.cursors.ReplayUnconfirmed(); queued && s.sock == nil && !s.usesAcksLocked() && !s.isMoving() { // a move needs an orderly close
 		f.broken = true
 	}
 	s.mailboxChangedLocked()

@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // appendTimeout is how long a publisher waits for the store. It outlasts most elections among the store's nodes, and
@@ -52,8 +53,10 @@ func (s *Server) newAppend(name string, m *bayeux.Message, not *session) *pendin
 
 // originTag marks the records that the session has published and does not want back. Its id is a credential, and stays here.
 func (s *session) originTag() string {
-	return string(s.srv.cfg.Tag) + strconv.FormatUint(xxhash.Sum64String(s.id), 36)
+	return string(s.srv.cfg.Tag) + s.originHash()
 }
+
+func (s *session) originHash() string { return strconv.FormatUint(xxhash.Sum64String(s.id), 36) }
 
 // isUniquePublish reports whether the same bytes in this session can only be a repeat, by Faye's client or by a browser.
 // Other clients need a nonce for that: they may use an id twice, as CometD's does after a reload.
@@ -63,14 +66,15 @@ func (s *session) isUniquePublish(m *bayeux.Message) bool {
 	return hasUniqueID || hasNonce
 }
 
+// idempotencyKey is the same at each comet to which the session moves.
 func (s *session) idempotencyKey(publish bayeux.RawJSON) string {
 	sum := sha256.Sum256([]byte(s.id + string(publish)))
-	return string(s.srv.cfg.Tag) + hex.EncodeToString(sum[:16])
+	return s.id[:sticky.TagLen] + hex.EncodeToString(sum[:16])
 }
 
-// isOwnRecord reports whether the session has published r and does not want it back.
+// isOwnRecord reports whether the session has published r, at any comet, and does not want it back.
 func (s *session) isOwnRecord(r *store.Record) bool {
-	return len(r.Origin) > len(s.srv.cfg.Tag) && r.Origin == s.originTag()
+	return len(r.Origin) > sticky.TagLen && r.Origin[sticky.TagLen:] == s.originHash()
 }
 
 // appendToStore waits until the store has the message.
@@ -158,6 +162,17 @@ type appendQueue struct {
 	// guarded by mu
 	pending      []*pendingAppend // the first ones are under way
 	count, bytes int              // of those without a result
+}
+
+// hasAppends reports whether any of the session's messages waits for the store, or for its reply.
+func (s *session) hasAppends() bool {
+	x := s.extras.Load()
+	if x == nil {
+		return false
+	}
+	x.appends.mu.Lock()
+	defer x.appends.mu.Unlock()
+	return len(x.appends.pending) > 0
 }
 
 var errTooManyAppends = errors.New("too many messages wait for the store")

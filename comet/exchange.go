@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/movewire"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -34,10 +35,13 @@ type exchange struct {
 	local         *LocalSession // the sender; nil for a remote client
 	sock          *socket       // nil over HTTP
 	singleMessage bool          // there is only one message
+	viaBalancer   bool          // it came through a balancer that can follow a move
 	cookie        string        // the value of the browser cookie; empty over WebSocket
 
 	// owned by the goroutine that handles the request
-	session        *session // chosen by the first message, as in CometD; nil: unknown
+	session        *session        // chosen by the first message, as in CometD; nil: unknown
+	entered        *session        // counts this exchange until leaveSession; may be nil
+	failedMove     movewire.Reason // why the session has not arrived here, if that was tried
 	replies        []bayeux.Reply
 	connects       []pendingConnect
 	awaited        []*awaitedReply      // publishes on durable channels
@@ -59,7 +63,7 @@ type exchange struct {
 type pendingConnect struct {
 	reply   bayeux.Reply
 	holdFor time.Duration // how long it may be held; 0: answer at once
-	number  int           // its place among the connects of the session; 0: the last one
+	number  int32         // its place among the connects of the session; 0: the last one
 	message *Message      // passed to Reply extensions; nil if there are no extensions
 }
 
@@ -194,6 +198,12 @@ func (x *exchange) unknownSessionReply(m *bayeux.Message, reply bayeux.Reply) ba
 		if x.session != nil && x.session.endedByServer() {
 			// An extension has just ended the session; this answer carries the /meta/disconnect.
 			reply.Advice = noReconnectAdvice()
+		}
+		if x.failedMove == movewire.LoggedOut {
+			reply.Advice = noReconnectAdvice()
+		}
+		if x.failedMove != "" {
+			reply.SetExt(movewire.Ext, movewire.FailedExt(x.failedMove))
 		}
 		if m.ClientID == sticky.CheckClientID {
 			reply.SetExt(sticky.ExtTag, bayeux.RawJSON(`"`+x.srv.cfg.Tag+`"`))

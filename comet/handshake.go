@@ -2,6 +2,7 @@ package comet
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -52,6 +53,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	session := s.newSession(sticky.NewClientID(s.cfg.Tag), peer)
 	session.remote = x.remote
 	session.watcher = watcher
+	session.viaBalancer = x.viaBalancer
 	session.faye = bayeux.IsFaye(in)
 	session.wantsInfo = x.local == nil && in.ExtField(sessionExt) != ""
 	var m *Message // nil when nobody wants to see it
@@ -79,6 +81,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 		return s.denyHandshake(reply, RefusedLeaving, s.handshakeAdvice())
 	}
 	if peer {
+		session.asPublic().SetAttribute(cometIDAttribute, strings.Clone(ext.Field("oortId").Text()))
 		replyExt, accepted := s.cloud.PeerHandshake(session.id, ext)
 		if replyExt != "" {
 			reply.SetExt(oortExt, replyExt)

@@ -12,12 +12,16 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/comet/internal/park"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // servePoll serves one request of long-polling or, with a callback, callback-polling.
 func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback string, from caller) {
+	balancer := s.mover.readBalancerHeader(ctx)
+	if balancer.Verb.IsOrder() {
+		s.mover.serveOrder(ctx, balancer)
+		return
+	}
 	messages, err := s.parseMessages(ctx, t)
 	if err != nil {
 		s.refuseUnreadableRequest(ctx, err)
@@ -27,17 +31,19 @@ func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback strin
 		return
 	}
 	x := &exchange{
-		srv: s, transport: t, caller: from, singleMessage: len(messages) == 1,
+		srv: s, transport: t, caller: from, singleMessage: len(messages) == 1, viaBalancer: balancer.Key != "",
 		remote: ctx.RemoteAddr(), conn: ctx.Conn(), request: s.requestInfoOf(ctx), cookie: s.browserCookieOf(ctx),
 	}
-	if len(messages) > 0 {
-		if !isHandshakeAlone(messages) {
-			s.refuseRequest(ctx, RefusedAlone, fasthttp.StatusBadRequest, "a handshake must be the only message of its request")
+	if !isHandshakeAlone(messages) {
+		s.refuseRequest(ctx, RefusedAlone, fasthttp.StatusBadRequest, "a handshake must be the only message of its request")
+		return
+	}
+	if len(messages) > 0 && messages[0].Channel != bayeux.MetaHandshake {
+		if absence := x.enterSession(messages[0].ClientID, func() { allowBlocking(ctx) }); absence != "" {
+			refuseMisdirected(ctx, absence)
 			return
 		}
-		if messages[0].Channel != bayeux.MetaHandshake {
-			x.session = x.findSession(messages[0].ClientID)
-		}
+		defer x.leaveSession()
 	}
 	if x.session == nil { // only a handshake needs it
 		if f := s.forwardedOf(ctx); f != nil {
@@ -54,10 +60,11 @@ func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback strin
 		x.session.startBatch()
 		defer x.session.endBatch()
 	}
-	if c := park.ConnOf(ctx); c != nil && s.policy != nil && slices.ContainsFunc(messages, notConnect) {
-		c.Blocking() // the policy may take its time, but not that of the few workers
+	if s.policy != nil && slices.ContainsFunc(messages, notConnect) {
+		allowBlocking(ctx) // the policy may take its time
 	}
 	x.handleMessages(messages)
+	x.leaveSession()
 	for _, f := range x.afterReply {
 		defer f()
 	}

@@ -13,7 +13,10 @@ func (m *Message) SetSender(user string) { m.sender = user }
 func (m *Message) Sender() string { return m.sender }
 
 // DeliverFrom is [Server.Deliver] for a message whose sender the other comet has verified.
-func (s *Server) DeliverFrom(sender string, m *bayeux.Message) {
+func (s *Server) DeliverFrom(sender string, m *bayeux.Message) { s.deliverForwarded("", sender, m) }
+
+// deliverForwarded is DeliverFrom with the Oort ID of the comet that has forwarded the message, if that is known.
+func (s *Server) deliverForwarded(origin, sender string, m *bayeux.Message) {
 	name := bayeux.CleanChannel(m.Channel)
 	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || isCloudChannel(name) {
 		return
@@ -21,7 +24,7 @@ func (s *Server) DeliverFrom(sender string, m *bayeux.Message) {
 	// A deletion by a listener affects only this comet: the publisher already has its reply.
 	_, _ = s.routePublish(name, m, func(m *bayeux.Message) *Message {
 		return &Message{Message: m, Forwarded: true, sender: sender}
-	}, nil, audience{clients: true, sender: sender})
+	}, nil, audience{clients: true, sender: sender, origin: origin})
 }
 
 // visibleSender returns what the session is told of a message's sender.

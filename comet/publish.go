@@ -162,6 +162,7 @@ type audience struct {
 	keptIn         *string        // the log that has the message: peers that read it there do not get it
 	entry          *journal.Entry // the message comes from the store: sessions with a cursor get it through that
 	sender         string         // the publisher's user, for the sessions that ask
+	origin         string         // the Oort ID of the comet that has forwarded the message, for the sessions that move
 }
 
 // fanOut queues a message for every subscriber of name in the audience, once per session however many
@@ -180,6 +181,9 @@ func (c *channels) fanOut(name string, to audience, encode func(sender string) *
 		for _, sub := range ch.subscribers {
 			isInAudience := (sub.peer && to.peers) || (!sub.peer && to.clients)
 			if !isInAudience || sub.session == to.except || sub.session.subscribedToAny(matched[:i]) {
+				continue
+			}
+			if !sub.session.takesBroadcast(&to) {
 				continue
 			}
 			if to.keptIn != nil && sub.session.srv.durable.peers.readsFromLog(sub.session, *to.keptIn, name) {

@@ -35,6 +35,7 @@ type Server struct {
 	cloud    Cloud             // by SetCloud
 	coverage *journal.Coverage // nil without a store
 	durable  *durable          // nil without durable channels
+	mover    *mover            // by EnableMoves
 	stats    *stats
 	sessions *registry
 	poller   *netpoll.Poller

@@ -26,6 +26,8 @@ type session struct {
 	local  *LocalSession // nil for a remote client
 
 	extras atomic.Pointer[extras] // nil for most sessions
+	// move is set while the session arrives, and from its release on. It changes under mu.
+	move atomic.Pointer[sessionMove]
 
 	// guarded by the channels
 	subscriptions subscriptionSet
@@ -42,6 +44,8 @@ type session struct {
 	wantsInfo bool
 	// watcher is set likewise, for an operator's read-only session; see watch.go.
 	watcher bool
+	// exchanges counts the requests and frames in progress, if sessions may move. It is guarded by mu.
+	exchanges uint16
 
 	mu sync.Mutex
 	// guarded by mu
@@ -49,16 +53,19 @@ type session struct {
 	via   transport // of the last handshake or connect
 	// connectOnly: messages leave with the replies to connects and with nothing else
 	// (CometD's metaConnectDeliverOnly).
-	connectOnly  bool
-	drain        drainState // while the comet drains
-	moved        bool       // a balancer has taken the client away; see flushAndCloseSocket
-	cut          bool       // ended by a full queue; the client must handshake again
-	ackedInDrain bool       // a counting client has acknowledged over its present socket since its drain began
-	mailbox      mailbox.Mailbox[*outgoing, outgoingList]
+	connectOnly    bool
+	drain          drainState // while the comet drains
+	moved          bool       // a balancer has taken the client away; see flushAndCloseSocket
+	cut            bool       // ended by a full queue; the client must handshake again
+	ackedInDrain   bool       // a counting client has acknowledged over its present socket since its drain began
+	viaBalancer    bool       // its last request came through a balancer that can follow a move
+	hasStayed      bool       // it was to move, and that has been counted as a failure
+	hasJustArrived bool       // no connect reply has told the client of its move yet
+	mailbox        mailbox.Mailbox[*outgoing, outgoingList]
 	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
 	// held connect is not woken for those messages.
-	batches         int
-	connects        int          // how many connects have come
+	batches         int32
+	connects        int32        // how many connects have come
 	held            *heldConnect // the held connect
 	sock            *socket      // the socket that drains the mailbox
 	handshakeSocket *socket      // the handshake's socket, until a connect is accepted; nil over HTTP
@@ -143,7 +150,7 @@ var (
 // beginConnect records a /meta/connect, completes the held one, and returns how long the new one may be
 // held. hold is 0 for the session's first connect, or if unacknowledged messages must be resent.
 // number is the connect's sequence number in the session.
-func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int, err error) {
+func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state, ok := nextState(s.state, eventConnect)
@@ -185,7 +192,7 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 	if s.confirmBatchLocked(a.ack) && a.timeout < 0 {
 		hold = 0
 	}
-	if first {
+	if first || s.hasJustArrived {
 		hold = 0
 	}
 	return hold, s.connects, nil
@@ -219,6 +226,10 @@ func (s *session) endBatch() {
 func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.endLocked(e, drop, goodbye)
+}
+
+func (s *session) endLocked(e event, drop bool, goodbye *outgoing) (waiting int, ok bool) {
 	state, ok := nextState(s.state, e)
 	if !ok {
 		return 0, false
@@ -256,7 +267,7 @@ func (s *session) hasExpired(now time.Time) (Drop, bool) {
 	defer s.mu.Unlock()
 	limit := s.srv.cfg.MaxProcessing
 	switch {
-	case !s.state.isLive():
+	case !s.state.isLive(), s.isMoving(): // a move has time limits of its own
 	case !s.deadline.IsZero() && s.drain == drainDone:
 		return DropLeaving, now.After(s.deadline)
 	case !s.deadline.IsZero():

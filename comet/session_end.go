@@ -25,6 +25,7 @@ func (s *Server) removeSession(session *session, e event, drop bool, goodbye *ou
 
 // forgetSession is the part of removeSession that follows the session's end.
 func (s *Server) forgetSession(session *session, why Cause) {
+	session.noteSessionEnd(why)
 	s.sessions.remove(session)
 	left := s.channels.unsubscribeAll(session)
 	if !session.peer { // peers change no interest
@@ -157,15 +158,16 @@ var disconnectMessage = &outgoing{json: []byte(`{"channel":"` + bayeux.MetaDisco
 // one, is answered with 402 and advice to handshake. Unlike after [Session.Disconnect], the client
 // returns with a new session. Queued messages are lost, and counted with [DropServer]. Listeners
 // get [CauseExpired].
-func (h *Session) Expire() {
-	s, session := h.srv, (*session)(h)
-	waiting, ok := s.removeSession(session, eventExpire, true, nil, CauseExpired)
+func (h *Session) Expire() { (*session)(h).expire(DropServer) }
+
+func (s *session) expire(why Drop) {
+	waiting, ok := s.srv.removeSession(s, eventExpire, true, nil, CauseExpired)
 	if !ok {
 		return
 	}
-	session.endHeldConnect(outcomeCut)
+	s.endHeldConnect(outcomeCut)
 	if waiting > 0 {
-		s.countDropped(DropServer, waiting)
+		s.srv.countDropped(why, waiting)
 	}
-	s.stats.cuts.WithLabelValues(string(DropServer)).Inc()
+	s.srv.stats.cuts.WithLabelValues(string(why)).Inc()
 }

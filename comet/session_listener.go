@@ -12,6 +12,8 @@ const (
 	CauseExpired Cause = "expired"
 	// CauseQueue: its queue was full.
 	CauseQueue Cause = "queue"
+	// CauseMoved: it was handed over to another comet; see [Server.Drain]. Its [State] here is StateExpired.
+	CauseMoved Cause = "moved"
 )
 
 // SessionListener is notified when sessions of clients begin and end. Each function may be nil.

@@ -126,7 +126,7 @@ func (s *session) roomForAnswerLocked(reply *bayeux.Reply) int {
 func (s *session) takeMessages() []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.connectOnly || s.sock != nil || s.usesReceiptsLocked() || s.follower != nil {
+	if s.connectOnly || s.sock != nil || s.usesReceiptsLocked() || s.follower != nil || s.isMoving() {
 		return nil
 	}
 	return s.takeMessagesLocked(nil)

@@ -100,9 +100,9 @@ func (s *session) blameAcknowledgementsLocked(why Drop) Drop {
 }
 
 // mayDropLocked reports whether a full queue costs the session messages, rather than its life. Acknowledgements promise
-// delivery, so with them it never does.
+// delivery, and so does a move, so with them it never does.
 func (s *session) mayDropLocked() bool {
-	return s.srv.cfg.FullQueue == FullQueueDrop && !s.acknowledgesLocked()
+	return s.srv.cfg.FullQueue == FullQueueDrop && !s.acknowledgesLocked() && !s.isMoving()
 }
 
 func (s *session) mayDrop() bool {

@@ -27,6 +27,9 @@ func (s *session) bindSocket(k *socket) {
 	}
 	s.sock = k
 	k.setSession(s)
+	if mv := s.move.Load(); mv != nil { // by a frame that began before the release
+		k.setMove(mv)
+	}
 	s.pauseCursorsLocked()
 	s.wakeDeliveryLocked()
 }

@@ -11,11 +11,12 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
-func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener caller, from *requestInfo, forwarded *forwardedAddr) {
+func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener caller, balancer movewire.Request, from *requestInfo, forwarded *forwardedAddr) {
 	first := readBuffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
@@ -26,6 +27,8 @@ func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener calle
 	}
 	k := newSocket(s, conn, deflate, opener)
 	k.request, k.forwarded = from, forwarded
+	k.viaBalancer = balancer.Key != ""
+	k.isOpaque = balancer.Verb == movewire.Opaque
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = conn.Write(wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"))
@@ -69,7 +72,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 		return
 	}
 	x := &exchange{
-		srv: s, transport: webSocket, caller: k.caller, sock: k, singleMessage: len(messages) == 1,
+		srv: s, transport: webSocket, caller: k.caller, sock: k, singleMessage: len(messages) == 1, viaBalancer: k.viaBalancer,
 		remote: k.conn.RemoteAddr(), conn: k.conn, request: k.request, replies: make([]bayeux.Reply, 0, len(messages)),
 	}
 	if k.forwarded != nil {
@@ -77,8 +80,9 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 	} else if k.request != nil {
 		x.remote = k.request.remote // as middleware has set it
 	}
-	if len(messages) > 0 && messages[0].Channel != bayeux.MetaHandshake {
-		x.session = x.findSession(messages[0].ClientID)
+	defer x.leaveSession()
+	if !x.admitFrame(messages) {
+		return
 	}
 	if x.session != nil {
 		k.switchSession(x.session, messages)
@@ -178,6 +182,12 @@ func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, opener caller) {
 		return
 	}
 
+	balancer := s.mover.readBalancerHeader(ctx)
+	if absence := s.mover.absenceOf(ctx, balancer.ClientID); absence != "" {
+		refuseMisdirected(ctx, absence)
+		return
+	}
+
 	extension := ""
 	if s.cfg.WebSocketPermessageDeflate {
 		extension = wsframe.AcceptDeflate(from.PeekAll(wsframe.HeaderExtensions))
@@ -194,7 +204,7 @@ func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, opener caller) {
 	}
 	request, forwarded, ownsConn := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx)
 	serve := func(conn net.Conn) {
-		s.serveSocket(conn, extension != "", ownsConn, opener, request, forwarded)
+		s.serveSocket(conn, extension != "", ownsConn, opener, balancer, request, forwarded)
 	}
 	if c := httpConnOf(ctx); c != nil {
 		c.upgraded = serve

@@ -42,14 +42,16 @@ const (
 // written.
 type socket struct {
 	// fixed after construction
-	srv       *Server
-	conn      net.Conn
-	polled    *netpoll.Conn // nil if goroutines do blocking I/O
-	deflate   bool
-	caller    caller         // of the upgrade
-	request   *requestInfo   // of the upgrade; nil when no callback could ask for it
-	forwarded *forwardedAddr // of the upgrade; nil without a proxy
-	done      chan struct{}  // closed at the end; nil: nobody waits for it
+	srv         *Server
+	conn        net.Conn
+	polled      *netpoll.Conn // nil if goroutines do blocking I/O
+	deflate     bool
+	viaBalancer bool           // it leads to a balancer that can follow a move
+	isOpaque    bool           // that balancer cannot take it to another comet
+	caller      caller         // of the upgrade
+	request     *requestInfo   // of the upgrade; nil when no callback could ask for it
+	forwarded   *forwardedAddr // of the upgrade; nil without a proxy
+	done        chan struct{}  // closed at the end; nil: nobody waits for it
 
 	// owned by the reader, which is one goroutine at a time
 	decoder        wsframe.Decoder
@@ -62,8 +64,9 @@ type socket struct {
 
 	mu sync.Mutex
 	// guarded by mu
-	session   *session  // whose messages are written here
-	lastFrame time.Time // when the client sent its last whole frame
+	session   *session     // whose messages are written here
+	move      *sessionMove // set when that session is released
+	lastFrame time.Time    // when the client sent its last whole frame
 
 	// what waits to be written
 	replies    []byte // frames
@@ -77,15 +80,17 @@ type socket struct {
 	resumed chan struct{}  // the reading goroutine waits for the replies to leave
 	largest sentMessage    // written by the writer alone
 
-	writing      bool // the writer is running or scheduled
-	reading      bool // the reader is running or scheduled
-	peerClosed   bool // the client has hung up; read on to EOF
-	aborting     bool // closing at once: the writer must stop
-	superseded   bool // the session moved away: the writer must stop, even mid-frame
-	writeClosed  bool // nothing is written any more
-	readClosed   bool // nothing is read any more
-	discardInput bool // input is no longer parsed as frames
-	closed       bool // teardown has begun
+	writing        bool // the writer is running or scheduled
+	reading        bool // the reader is running or scheduled
+	peerClosed     bool // the client has hung up; read on to EOF
+	aborting       bool // closing at once: the writer must stop
+	superseded     bool // the session moved away: the writer must stop, even mid-frame
+	writeClosed    bool // nothing is written any more
+	readClosed     bool // nothing is read any more
+	discardInput   bool // input is no longer parsed as frames
+	closed         bool // teardown has begun
+	closeFrameSent bool // the close frame, and all before it, has been written
+	peerEnded      bool // the client has sent its close frame, or ended its stream in order
 }
 
 func newSocket(s *Server, conn net.Conn, deflate bool, opener caller) *socket {
@@ -322,7 +327,11 @@ func (k *socket) handleWriteError(f *inFlightWrite, why error) {
 
 // awaitCloseLocked keeps reading for up to closeGrace after writing has ended.
 func (k *socket) awaitCloseLocked() {
-	if !k.readClosed {
+	switch {
+	case k.readClosed:
+	case k.move != nil:
+		k.setTimerLocked(moveTimeout) // the move depends on it
+	default:
 		k.setTimerLocked(closeGrace)
 	}
 	k.resumeReaderLocked()
@@ -347,6 +356,7 @@ func (k *socket) endWriting() (garbage bool) {
 	defer k.mu.Unlock()
 	k.writing, k.writeClosed = false, true
 	k.pong = nil
+	k.closeFrameSent = true
 	k.awaitCloseLocked()
 	return k.discardInput
 }
@@ -365,6 +375,9 @@ func (k *socket) closeIfDone() {
 	}
 	k.conn.Close()
 	k.srv.sessions.removeSocket(k)
+	if mv := k.currentMove(); mv != nil {
+		mv.wake()
+	}
 	if k.done != nil {
 		close(k.done)
 	}

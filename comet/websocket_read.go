@@ -110,7 +110,7 @@ func (k *socket) handleInput(p []byte, err error) bool {
 	if err == nil || errors.Is(err, netpoll.ErrAgain) {
 		return k.continueReading()
 	}
-	k.handleEOF()
+	k.handleEOF(errors.Is(err, io.EOF))
 	return false
 }
 
@@ -139,13 +139,14 @@ func (k *socket) continueReading() bool {
 
 // handleEOF stops the reader at EOF. A pending close frame is still sent, whichever side began the
 // close.
-func (k *socket) handleEOF() {
+func (k *socket) handleEOF(inOrder bool) {
 	if session := k.currentSession(); session != nil {
 		session.unbindSocket(k)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.readClosed, k.reading = true, false
+	k.peerEnded = k.peerEnded || inOrder
 	if k.closeFrame == nil || k.writeClosed {
 		k.abortLocked()
 	}
@@ -177,13 +178,15 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 	}
 	switch got.Op {
 	case wsframe.OpPing:
-		k.queuePong(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, got.Payload))
+		if !k.handleReleaseOrder(got.Payload) {
+			k.queuePong(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, got.Payload))
+		}
 	case wsframe.OpPong:
 		if session := k.currentSession(); session != nil && session.peer {
 			session.handleReceipt(string(got.Payload))
 		}
 	case wsframe.OpClose:
-		if wsframe.IsMoved(got.Payload) && k.handleMovedClose() {
+		if k.handleReleaseOrder(wsframe.ReasonOf(got.Payload)) || (wsframe.IsMoved(got.Payload) && k.handleMovedClose()) {
 			return
 		}
 		code := wsframe.CodeOf(got.Payload)
@@ -201,12 +204,13 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 	}
 }
 
-// noteFrame records that the client is alive, and reports whether its frames are still handled.
+// noteFrame records that the client is alive, and reports whether its frames are still handled. After a release they
+// are, because a subscribe among them ends the move.
 func (k *socket) noteFrame() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.lastFrame = time.Now()
-	return !k.writeClosed && k.closeFrame == nil
+	return k.move != nil || (!k.writeClosed && k.closeFrame == nil)
 }
 
 // closeRead ends the reading after the client's close frame.
@@ -217,6 +221,7 @@ func (k *socket) closeRead() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.readClosed = true
+	k.peerEnded = true
 }
 
 // receiveText handles a message, decompressed within the limit. The error is a panic in inflating or

@@ -8,10 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/bayeux/client"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
 )
 
 // link is this comet's session at another comet. (CometD: OortComet and ClientCometInfo.) One
@@ -27,6 +28,8 @@ type link struct {
 	muted atomic.Bool
 	// verifiesSenders is set if the peer has said so in the handshake. The client's callbacks come in order, so it fits each message.
 	verifiesSenders atomic.Bool
+	// origin is the peer's Oort ID, which likewise fits each message. It is never nil.
+	origin atomic.Pointer[string]
 	// lacksOort is set if the last handshake that the peer accepted had no Oort ID in its reply.
 	lacksOort atomic.Bool
 
@@ -65,12 +68,14 @@ type link struct {
 }
 
 func newLink(c *Cloud, url, alias string, now time.Time) *link {
-	return &link{
+	l := &link{
 		cloud: c, url: url, alias: alias,
 		wake:  make(chan struct{}, 1),
 		state: Dialing, since: now, downSince: now, unjoinedSince: now,
 		subscriptions: make(map[string]subscription), dirty: make(map[string]struct{}),
 	}
+	l.origin.Store(new(string))
+	return l
 }
 
 // wakeRun wakes the link's goroutine.

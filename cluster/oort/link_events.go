@@ -16,6 +16,7 @@ import (
 func (l *link) onHandshake(r client.Reply) {
 	c := l.cloud
 	ext, _ := parseExt(r.ExtField(ExtKey))
+	l.origin.Store(&ext.ID)
 	l.verifiesSenders.Store(r.ExtField(bayeux.ExtSession).Field("senders") == "true")
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,11 +112,17 @@ func (l *link) onMessage(m *bayeux.Message) {
 		return
 	}
 	l.cloud.counts.received.Add(1)
-	if comet, ok := l.cloud.comet.(senderComet); ok && m.Ext != "" && l.verifiesSenders.Load() {
-		comet.DeliverFrom(m.ExtField(bayeux.ExtUser).Text(), m)
-		return
+	hasSender, sender := m.Ext != "" && l.verifiesSenders.Load(), ""
+	if hasSender {
+		sender = m.ExtField(bayeux.ExtUser).Text()
 	}
-	l.cloud.comet.Deliver(m)
+	if comet, ok := l.cloud.comet.(originComet); ok {
+		comet.DeliverVia(*l.origin.Load(), sender, m)
+	} else if comet, ok := l.cloud.comet.(senderComet); ok && hasSender {
+		comet.DeliverFrom(sender, m)
+	} else {
+		l.cloud.comet.Deliver(m)
+	}
 }
 
 // applyLinkEvent applies an event to a link and performs the actions of the new state. The lock is held.

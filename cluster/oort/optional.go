@@ -25,6 +25,11 @@ type senderComet interface {
 	DeliverFrom(sender string, m *bayeux.Message)
 }
 
+// originComet is a [Comet] that has to know from which comet each message has come, by its Oort ID. Only package node has one.
+type originComet interface {
+	DeliverVia(origin, sender string, m *bayeux.Message)
+}
+
 // standingComet is what stepping back needs of a [Comet].
 type standingComet interface {
 	StepBack(ctx context.Context, why func() string)

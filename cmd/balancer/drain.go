@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // progressInterval is the interval at which the progress of a drain is polled.
@@ -139,6 +142,9 @@ func isUndrained(comets []balancer.CometStatus, name string) bool {
 
 func formatProgress(p balancer.DrainProgress) string {
 	line := fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", p.Moved, p.Forced, p.Polls, p.Tunnels)
+	if p.Sessions != nil {
+		line += ", " + formatMoves(p.Sessions)
+	}
 	if p.Downloads > 0 {
 		line += fmt.Sprintf(", downloads left: %d", p.Downloads)
 	}
@@ -150,6 +156,21 @@ func formatProgress(p balancer.DrainProgress) string {
 	}
 	if p.Paused != "" {
 		line += "; paused: " + escape.Text(p.Paused)
+	}
+	return line
+}
+
+// formatMoves says how many sessions have continued, and why the clients of the others had to handshake.
+func formatMoves(r *balancer.MoveResults) string {
+	var handshakes int64
+	var reasons []string
+	for _, why := range slices.Sorted(maps.Keys(r.Handshakes)) {
+		handshakes += r.Handshakes[why]
+		reasons = append(reasons, fmt.Sprintf("%d because %s", r.Handshakes[why], movewire.Reason(why).OrEnded().Explain()))
+	}
+	line := fmt.Sprintf("sessions continued: %d, had to handshake: %d", r.Continued, handshakes)
+	if len(reasons) > 0 {
+		line += " (" + strings.Join(reasons, "; ") + ")"
 	}
 	return line
 }

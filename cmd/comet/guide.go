@@ -20,7 +20,7 @@ var guide = cli.Guide{
 		{Name: "config", Brief: "YAML file; comet config --example prints one."},
 	},
 	Topics: []cli.Topic{
-		{Title: "The process", Settings: "listen admin name path port-file log-level log-format drain-timeout drain-rate shutdown-timeout demo-kill"},
+		{Title: "The process", Settings: "listen admin name path port-file log-level log-format drain-timeout drain-rate shutdown-timeout move-sessions demo-kill"},
 		{Title: "The cluster", Settings: "gossip gossip-advertise join url oort oort-channels"},
 		{Title: "Durable channels", Settings: "durable-channels store store-dir store-max-age store-max-bytes store-credentials store-ca"},
 		{Title: "Presence", Settings: "presence-channels"},

@@ -57,7 +57,7 @@ func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, er
 		Listener: ln, URL: urls[0], Name: s.Name, Secret: s.oort.Secret, APIToken: s.apiToken, DrainTimeout: s.drain, Log: log,
 		CertFiles: s.security.certFiles, KeyFiles: s.security.keyFiles, CAFile: s.security.cometCA, UserClaim: s.security.userClaim,
 		Server: &s.comet, Access: &s.security.access, Backend: s.security.backend, Cluster: new(s.Cluster), Links: new(s.oort),
-		PresenceChannels: s.presence,
+		PresenceChannels: s.presence, MoveSessions: s.moves,
 	}
 	if len(s.presence) > 0 && cfg.UserClaim == "" {
 		cfg.UserClaim = "sub" // also without keys, so that the node warns: nothing else gives this program's sessions a user

@@ -24,6 +24,7 @@ type settings struct {
 	extra    extensions
 	urls     []string // the first is the comet's own, the others are its aliases
 	drain    time.Duration
+	moves    bool
 	demoKill bool
 	apiToken string
 	presence []string
@@ -36,13 +37,15 @@ func declareServe(s *cli.Settings) *settings {
 			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cluster, because a " +
 				"newer comet with the same name is treated as a restart of this one.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
 		}),
-		comet: comet.DefaultConfig(), oort: oort.DefaultConfig(), drain: 25 * time.Second,
+		comet: comet.DefaultConfig(), oort: oort.DefaultConfig(), drain: 25 * time.Second, moves: true,
 	}
 	s.List(&set.urls, "url", "URL", "This comet's Oort URL, at which balancers and other comets reach it directly. Any further URLs are aliases. Defaults to the address of --listen with --path.")
 	s.List(&set.oort.Static, "oort", "URL", "Oort URLs of servers to link with that do not use gossip, such as CometD servers. "+
 		"Oort is the protocol between the servers of a cluster, which CometD calls a cloud.")
 	s.List(&set.oort.Channels, "oort-channels", "CHANNEL", "Channels that the other comets always forward to this one, even without a local subscriber.")
 	s.Duration(&set.drain, "drain-timeout", "How long the comet may take to stop after SIGTERM, including the time to move its clients away.")
+	s.Bool(&set.moves, "move-sessions", "Let sessions continue at another comet when this one stops, is drained or is rebalanced, so that "+
+		"their clients miss nothing and do not handshake again. If any comet has this off, no session moves.")
 	s.Bool(&set.demoKill, "demo-kill", "Let the demo page of a balancer (--demo-page) crash this comet. A supervisor such as "+
 		"Docker has to restart it. For demonstrations only.")
 	declareDurable(s, set)

@@ -143,6 +143,7 @@ func (p *Policy) Run(ctx context.Context) error {
 // identity is what is kept with a session that brought a good token or cookie.
 type identity struct {
 	claims   Claims
+	token    string    // for another comet to verify, if the session moves
 	ends     time.Time // zero: never
 	byCookie bool
 }
@@ -209,6 +210,7 @@ func (p *Policy) identifyClient(v *verifier, m *comet.Message) (identity, Denial
 
 func (p *Policy) identifyByToken(v *verifier, token string) (who identity, why Denial) {
 	who.claims, who.ends, why = v.verify(token)
+	who.token = strings.Clone(token) // it is part of a whole request
 	if p.provider != nil && p.provider.awaitsKeys(token, v, why) {
 		why = DeniedKeysPending
 	}

@@ -65,6 +65,12 @@ type Config struct {
 	// Backend is the application's backend, if it is to be asked about cookies, rules or calls. Default: none.
 	Backend backend.Config
 
+	// MoveSessions lets sessions continue at other comets when this one stops, or a balancer drains it or rebalances; see
+	// [comet.Server.Drain]. It needs Gossip, and takes effect once all comets have it. Attributes, session extensions and
+	// whatever else the program keeps for a session do not travel. At the new comet, listeners see a handshake and subscribes
+	// without ext and headers. A security policy of the program's own must be a [comet.MovePolicy]. Default: clients handshake.
+	MoveSessions bool
+
 	// DrainTimeout is the time for leaving. Moving clients away gets 60 % of it; the last messages to users, the
 	// goodbyes and the last writes get at most a tenth each. Default 25 s.
 	DrainTimeout time.Duration

@@ -11,6 +11,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/internal/move"
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/perimeter"
@@ -37,10 +39,11 @@ type Node struct {
 	members    *cluster.Cluster // nil without gossip
 	cloud      *oort.Cloud      // nil outside a cloud
 	seti       *seti.Seti
-	presence   *presence.Presence // nil without channels
-	api        *api.API           // nil without a token
-	cloudTasks []task             // stopped when the clients have been moved away
-	tasks      []task             // stopped after those, with the server
+	moves      move.Comet[*comet.Session] // nil unless sessions move
+	presence   *presence.Presence         // nil without channels
+	api        *api.API                   // nil without a token
+	cloudTasks []task                     // stopped when the clients have been moved away
+	tasks      []task                     // stopped after those, with the server
 	collectors []prometheus.Collector
 
 	ran, leaving atomic.Bool
@@ -54,7 +57,7 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg.withDefaults()}
 	// Each step adds one part, if it is configured, with its tasks and metrics. It may use the parts before it.
 	for _, add := range []func() error{
-		n.addServer, n.addTLS, n.addBackend, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addPresence, n.addAPI,
+		n.addServer, n.addTLS, n.addBackend, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addMoves, n.addPresence, n.addAPI,
 	} {
 		if err := add(); err != nil {
 			return nil, err
@@ -138,6 +141,10 @@ func (n *Node) addGossip() (err error) {
 	cfg.Name, cfg.Tag, cfg.Role, cfg.URL = n.cfg.Name, string(n.server.Tag()), cluster.RoleComet, n.cfg.URL
 	cfg.Bind, cfg.Join, cfg.Log, cfg.LeaveTimeout = n.cfg.Gossip, n.cfg.Join, n.cfg.Log, n.lastStepTimeout(cfg.LeaveTimeout)
 	cfg.Keys, _ = n.cfg.gossipKeys() // validated
+	cfg.MoveKey = ""
+	if n.cfg.movesSessions() {
+		cfg.MoveKey = rand.Text()
+	}
 	n.members, err = cluster.New(*cfg)
 	if err != nil {
 		return err
@@ -185,7 +192,11 @@ func (n *Node) addLinks() error {
 	if n.members != nil {
 		members = n.members
 	}
-	n.cloud, err = oort.New(*cfg, members, n.server)
+	var linked oort.Comet = n.server
+	if n.cfg.movesSessions() {
+		linked = linkedComet{n.server, n}
+	}
+	n.cloud, err = oort.New(*cfg, members, linked)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ const (
 	Disconnected EndReason = "disconnected"         // the client said goodbye
 	TimedOut     EndReason = "timed_out"            // the client stopped connecting
 	Drained      EndReason = "drained"              // the comet was shutting down, and sent the client elsewhere
+	Moved        EndReason = "moved"                // the session goes on at another comet
 	QueueFull    EndReason = "queue_full"           // the client read more slowly than messages arrived
 	TokenExpired EndReason = "token_expired"        // the client did not renew its token in time
 	LoginExpired EndReason = "login_expired"        // the lifetime that the backend gave to a cookie was over

@@ -30,6 +30,7 @@ type Comet struct {
 	hash    uint64     // of Name; for rendezvous hashing
 	started time.Time  // by its own clock; zero when it does not gossip
 	counts  Counts     // under its name
+	moveKey string     // from the gossip; see Fleet.MoveKey
 
 	// Safe for any goroutine.
 	state              atomic.Uint32
@@ -51,6 +52,7 @@ type Comet struct {
 	assessed           atomic.Pointer[assessment] // read it with assessment
 	mustProveIdentity  atomic.Bool                // see identity.go
 	wantsTag           atomic.Bool                // likewise
+	mayHaveReleased    atomic.Bool                // see NoteRelease
 	traffic            [2]traffic                 // by Kind
 	silentSince        atomic.Pointer[time.Time]  // when its checks ceased to get a response; nil if they get one
 	wasUpBeforeSilence atomic.Bool                // otherwise its users have left already

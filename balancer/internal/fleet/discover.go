@@ -87,7 +87,7 @@ func (f *Fleet) applyGossip(v *cluster.View) (found []*Comet) {
 			continue
 		}
 		if c == nil {
-			c = f.addComet(n.at, n.Name, sticky.Tag(n.Tag), n.Started)
+			c = f.addComet(n.newComet())
 			found = append(found, c)
 		}
 		f.applyNode(c, n)
@@ -103,6 +103,9 @@ func (f *Fleet) applyGossip(v *cluster.View) (found []*Comet) {
 			why = lifecycle.CauseReplaced
 		}
 		if c := f.comets[n.key()]; c != nil {
+			if n.State == cluster.Left { // its state Leaving may have been skipped
+				c.NoteRelease()
+			}
 			f.applyEvent(c, lifecycle.EventGone, why)
 		} else {
 			f.addTombstone(n, why)
@@ -142,7 +145,7 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 	}
 	for _, l := range list {
 		if _, missing := at[l.Addr]; missing {
-			c := f.addComet(l.Endpoint, l.Origin, "", time.Time{})
+			c := f.addComet(newComet(l.Endpoint, l.Origin, "", time.Time{}))
 			c.dnsName = l.DNSName
 			f.applyListEntry(c, l)
 			found = append(found, c)
@@ -172,6 +175,12 @@ type gossipNode struct {
 }
 
 func (n *gossipNode) key() string { return cometKey(n.Name, sticky.Tag(n.Tag)) }
+
+func (n *gossipNode) newComet() *Comet {
+	c := newComet(n.at, n.Name, sticky.Tag(n.Tag), n.Started)
+	c.moveKey = n.MoveKey
+	return c
+}
 
 // isDead reports whether the process is certainly gone. Being given up by gossip is not proof; a check
 // decides that case.
@@ -205,17 +214,17 @@ func (f *Fleet) gossipNodes(v *cluster.View) []*gossipNode {
 	return nodes
 }
 
-// addComet makes a comet, to be checked. The caller holds mu.
-func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, started time.Time) *Comet {
-	c := newComet(at, name, tag, started)
+// addComet adds a new comet, to be checked, and returns it. The caller holds mu.
+func (f *Fleet) addComet(c *Comet) *Comet {
 	c.since, c.why = time.Now(), lifecycle.CauseFound
 	c.counts = f.cfg.Counts(c.Name)
 	old := f.findPredecessor(c)
 	if old != nil && !old.Gossips {
-		f.orders.Inherit(name, old.Name) // the list may have another scheme
+		f.orders.Inherit(c.Name, old.Name) // the list may have another scheme
 	}
-	f.orders.Inherit(name, at.Origin)
-	if f.orders.Find(name).Drains() {
+	f.orders.Inherit(c.Name, c.Origin)
+	if f.orders.Find(c.Name).Drains() {
+		c.NoteRelease()
 		c.drains = append(c.drains, lifecycle.CauseAdmin)
 		c.cond.Draining, c.why = true, lifecycle.CauseAdmin
 	}
@@ -234,7 +243,7 @@ func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	if c.Is(lifecycle.Draining) {
 		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
 	}
-	f.cfg.Log.Info("comet found", zap.String("comet", c.Name), zap.String("addr", c.Addr), zap.String("tag", string(tag)))
+	f.cfg.Log.Info("comet found", zap.String("comet", c.Name), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)))
 	return c
 }
 
@@ -285,7 +294,8 @@ func (f *Fleet) addTombstone(n *gossipNode, why lifecycle.Cause) {
 			return
 		}
 	}
-	c := newComet(n.at, n.Name, sticky.Tag(n.Tag), n.Started)
+	c := n.newComet()
+	c.NoteRelease() // nothing is known of its life
 	c.Load = &Load{}
 	c.since, c.why = time.Now(), why
 	c.cond = c.cond.Next(lifecycle.EventGone)

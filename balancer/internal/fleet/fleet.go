@@ -39,6 +39,8 @@ type Config struct {
 	Check func(context.Context, *Comet) (healthcheck.Result, sticky.Tag, error)
 	// FindLearnt returns the name tag of the comet that has a session with an untagged clientId.
 	FindLearnt func(clientID string) (sticky.Tag, bool)
+	// FindMoved returns the tag of the comet to which a session has moved. It may be nil.
+	FindMoved func(clientID string) ([sticky.TagLen]byte, bool)
 
 	// NewBackend returns the backend of a new comet. predecessor is the comet at the same address whose
 	// connections now lead to c, or nil. NewBackend is called under the fleet's lock.
@@ -152,6 +154,7 @@ func (f *Fleet) currentRouteOptions() routeOptions {
 	o, s := f.options, f.cfg.Settings()
 	o.place, o.keys, o.slowStart, o.prefixes = s.Place, s.Keys, s.SlowStart, s.Prefixes
 	o.shared = s.SharedSessions
+	o.moved = f.cfg.FindMoved
 	if s.Learnt && !s.SharedSessions {
 		o.learnt = f.cfg.FindLearnt
 	}

@@ -94,6 +94,8 @@ type routeOptions struct {
 	// learnt returns the name tag of the comet that has an untagged session. It is nil if learning is
 	// off.
 	learnt func(clientID string) (sticky.Tag, bool)
+	// moved returns the tag of the comet to which a session has moved. It may be nil.
+	moved func(clientID string) ([sticky.TagLen]byte, bool)
 	// shared says that listed servers can go on with each other's sessions.
 	shared bool
 	// prefixes says how many bits of a client's address are used.
@@ -116,7 +118,7 @@ type routeOptions struct {
 // route decides which comet gets a request. It is pure: the same request, comets and
 // draws give the same decision.
 //
-// The keys are tried in order: the clientId, if it begins with the tag of a known incarnation or was
+// The keys are tried in order: the clientId, if it begins with the tag of a known incarnation, has moved or was
 // learnt; the browser cookie, if it begins with the tag of a known name; and the client's address. A
 // handshake starts a new session, so its clientId is ignored, and it is moved if its cookie names a comet
 // that takes no new sessions. The same goes for an upgrade, which either starts a session or continues
@@ -164,6 +166,11 @@ func (o *routeOptions) movesSessionsFrom(c *Comet, s *Snapshot) bool {
 func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 	if !o.keys.ClientID || clientID == "" {
 		return nil, ""
+	}
+	if o.moved != nil {
+		if tag, ok := o.moved(clientID); ok && s.byTag[sticky.Tag(tag[:])] != nil {
+			return s.byTag[sticky.Tag(tag[:])], ReasonClientID
+		}
 	}
 	if tag, ok := sticky.ClientIDTag(clientID); ok {
 		if c := s.findByTag(tag); c != nil {

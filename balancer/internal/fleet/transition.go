@@ -67,6 +67,7 @@ func (f *Fleet) update(do func()) {
 		f.cfg.OnDown(c)
 	}
 	for _, d := range drains {
+		d.comet.NoteRelease()
 		f.cfg.OnDrain(d.comet, d.why)
 	}
 }

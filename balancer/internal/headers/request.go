@@ -5,7 +5,7 @@
 // a hop (RFC 9110, 7.6.1) are left out, and so is what clients say about themselves in the name of a proxy.
 // Request.AppendTo names everything that is added.
 //
-// Also left out are Trailer, HTTP2-Settings, Expect, Proxy (CGI would read it as HTTP_PROXY), names such as
+// Also left out are Trailer, HTTP2-Settings, Expect, Halley-Move, Proxy (CGI would read it as HTTP_PROXY), names such as
 // X_Forwarded_For unless the settings allow them, and Accept-Encoding on polls during a drain. Connection cannot remove
 // Host, Cookie, X-Forwarded-For or the length.
 //
@@ -31,10 +31,12 @@ import (
 	"net/netip"
 	"strconv"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/valyala/fasthttp"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // Rules are the settings for all requests.
@@ -56,6 +58,7 @@ type Request struct {
 	Uncompressed bool                    // the balancer reads the answer itself
 	Subject      string                  // of the client's certificate
 	Age          []byte                  // for endpoint.RequestAge, or nil
+	Move         string                  // for movewire.Header, or empty
 	Client       netip.Addr              // the client's address, behind any trusted proxies
 	ID           RequestID
 	Body         int64 // its length, or Chunked or NoBody
@@ -109,7 +112,7 @@ func isReservedHeader(name string) bool {
 	switch name {
 	case "Host", "Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive", "Proxy", "Proxy-Connection",
 		"Proxy-Authorization", "Te", "Trailer", "Upgrade", "Http2-Settings", "Expect", "Cookie", "Set-Cookie",
-		"Content-Type", "Origin", "Sec-Websocket-Extensions", subjectHeader, headerTraceParent, headerTraceState:
+		"Content-Type", "Origin", "Sec-Websocket-Extensions", subjectHeader, headerTraceParent, headerTraceState, movewire.Header:
 		return true
 	}
 	return false
@@ -138,7 +141,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 	for written, value, rest := Next(r.Header.RawHeaders()); len(written) > 0; written, value, rest = Next(rest) {
 		name := appendCanonical(room[:0], written)
 		switch string(name) {
-		case "Host", "Content-Length", "Transfer-Encoding", "Trailer", "Http2-Settings", "Expect":
+		case "Host", "Content-Length", "Transfer-Encoding", "Trailer", "Http2-Settings", "Expect", movewire.Header:
 			continue // written anew, or meant for us alone
 		case "Proxy":
 			// Not a standard header. CGI turns it into HTTP_PROXY, which programs read as a setting.
@@ -197,6 +200,11 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 	}
 	if r.Age != nil {
 		dst = AppendLine(dst, endpoint.RequestAge, r.Age)
+	}
+	if r.Move != "" {
+		dst = append(dst, movewire.Header+": "...)
+		dst = append(dst, r.Move...)
+		dst = append(dst, "\r\n"...)
 	}
 	if r.IDHeader != "" {
 		dst = AppendLine(dst, r.IDHeader, r.ID.Bytes())

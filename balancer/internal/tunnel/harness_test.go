@@ -20,9 +20,10 @@ func TestMain(m *testing.M) { testenv.Main(m) }
 
 // owner is that of a test's tunnel.
 type owner struct {
-	ended    chan CloseReason
-	messages atomic.Int64 // that were counted
-	panics   atomic.Int64
+	releaseOrder string
+	ended        chan CloseReason
+	messages     atomic.Int64 // that were counted
+	panics       atomic.Int64
 }
 
 func (o *owner) CountMessages(messages int)       { o.messages.Add(int64(messages)) }
@@ -98,3 +99,6 @@ func expectCloseFrame(t *testing.T, comet io.Reader, why CloseReason) {
 		t.Fatalf("%v: the comet gets opcode %d with %q", why, m.Op, m.Payload)
 	}
 }
+
+func (o *owner) ReleaseOrder() string { return o.releaseOrder }
+func (o *owner) OnCometClose([]byte)  {}

@@ -55,6 +55,15 @@ func closeCode(p []byte) (code wsframe.Code, ok bool) {
 	return wsframe.CodeOf(p[header:withCode]), true
 }
 
+// closeReasonOf returns the reason of the comet's close frame at the start of p, or nil if p ends before it does.
+func closeReasonOf(p []byte) []byte {
+	const header = 2
+	if len(p) < header || int(p[1]) > len(p)-header || p[1] > wsframe.MaxControl {
+		return nil
+	}
+	return wsframe.ReasonOf(p[header : header+int(p[1])])
+}
+
 // asLoopDriver returns the driver of a relay that has a mover.
 func (r *relay) asLoopDriver() *loopDriver { return r.driver.(*loopDriver) }
 

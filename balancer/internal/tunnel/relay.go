@@ -57,6 +57,7 @@ type relay struct {
 	cometFrames, clientFrames wsframe.Follower // track the frames read from down and up, respectively
 	cometUnwritable           bool             // the comet accepts no more data, so the client's is dropped
 	closing                   bool             // the graceful close requested by CloseGracefully has begun
+	hasPinged                 bool             // the comet has been asked by a ping to close
 	overdue                   bool             // the comet did not answer in time
 	finalSent                 bool             // the client's final frames are written or buffered
 	cometHealthy              bool             // the reason for closing is one that leaves the comet healthy
@@ -225,6 +226,9 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 	}
 	r.owner.OnCometData()
 	r.countMessages(messages)
+	if found {
+		r.owner.OnCometClose(closeReasonOf(p[n:]))
+	}
 	switch {
 	case !r.write(&r.down, p[:n]):
 		return false
@@ -241,7 +245,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 // forwardToComet forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
 // tunnel is closing, more data from the client does not extend the client's deadline.
 func (r *relay) forwardToComet(p []byte) bool {
-	if r.GracefulReason() == None || r.closeReason() != None || r.finalSent {
+	if r.GracefulReason() == None || r.closeReason() != None || r.finalSent || r.hasPinged {
 		r.countMessages(r.clientFrames.Feed(p))
 		return r.write(&r.up, p)
 	}

@@ -1,6 +1,10 @@
 package tunnel
 
-import "time"
+import (
+	"time"
+
+	"github.com/halleycomet/halley/internal/net/wsframe"
+)
 
 // This file closes tunnels. Unless noted otherwise, a bool result reports whether
 // the tunnel is still open.
@@ -44,13 +48,22 @@ func (r *relay) sendCloseToComet() {
 		r.closing = true
 		r.setAnswerTimeout()
 	}
-	if r.late != nil || r.cometUnwritable || r.up.atEOF || !r.clientFrames.AtMessageBoundary() || r.cometFrames.Closed() {
+	if r.late != nil || r.hasPinged || r.cometUnwritable || r.up.atEOF || !r.clientFrames.AtMessageBoundary() || r.cometFrames.Closed() {
 		return
 	}
-	words := newLateMessages(r.owner)
-	r.late = &words
+	why, order := r.GracefulReason(), ""
+	if why == Draining {
+		order = r.owner.ReleaseOrder()
+	}
+	r.hasPinged = order != "" && r.mover == nil
+	var bye []byte
+	if r.hasPinged {
+		bye = wsframe.Masked(wsframe.Message{Op: wsframe.OpPing, Payload: []byte(order)})
+	} else {
+		r.late = new(newLateMessages(r.owner))
+		bye = why.cometCloseFrame(order)
+	}
 	r.setAnswerTimeout()
-	bye := r.GracefulReason().cometCloseFrame()
 	r.in -= int64(len(bye))
 	r.write(&r.up, bye) // if the comet is gone, a read will notice
 }
@@ -60,7 +73,7 @@ func (r *relay) sendCloseToComet() {
 func (r *relay) setAnswerTimeout() {
 	switch {
 	case r.up.backlog != nil:
-	case r.canAdviseHandshake():
+	case r.canAdviseHandshake(), r.hasPinged:
 		r.driver.setTimeout(cometSide, handOverTime)
 	default:
 		r.driver.setTimeout(cometSide, answerTime)
@@ -84,7 +97,7 @@ func (r *relay) handleEOF(d *stream) bool {
 		return r.halfCloseComet()
 	case r.finalSent:
 		return r.closeIfBothEnded()
-	case r.late != nil:
+	case r.late != nil, r.hasPinged:
 		r.completeGracefulClose()
 	}
 	return r.endClientStream()

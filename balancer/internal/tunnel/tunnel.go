@@ -52,6 +52,10 @@ type Owner interface {
 	// Refuse returns the answer to a client's text message that no comet will get, because the tunnel is
 	// closing. Nil means no answer other than the close. Refuse must not retain message, nor take a lock.
 	Refuse(message []byte) (answer []byte)
+	// ReleaseOrder returns the text with which a draining comet is told to release the session, or nothing if it cannot.
+	ReleaseOrder() string
+	// OnCometClose is called with the reason in the comet's close frame, if all of that frame has come at once.
+	OnCometClose(reason []byte)
 	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
 	OnPanic(p *contain.Panic)
 	// OnEnd is called once, when both directions have ended. why is the reason the tunnel was shut, or
@@ -82,6 +86,9 @@ func (t *Tunnel) closeReason() CloseReason { return CloseReason(t.reason.Load())
 // with the code for why. If the comet does not answer within answerTime, the tunnel ends between two of
 // the comet's frames, as soon as nothing is left to forward. Messages that the client sends meanwhile
 // are refused (see lateMessages).
+//
+// A draining comet gets the owner's ReleaseOrder in that close frame. Without a mover it gets it in a ping instead, and
+// closes the WebSocket itself, because it must see all that the client sends until then.
 func (t *Tunnel) CloseGracefully(why CloseReason) {
 	if t.graceful.CompareAndSwap(uint32(None), uint32(why)) && t.closeReason() == None && t.started.Load() {
 		t.driver.wake()

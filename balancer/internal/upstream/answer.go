@@ -95,7 +95,7 @@ func ReadAnswer(data []byte) (Answer, error) {
 	case !a.length:
 		a.Body, a.Close, a.unusual = UntilClose, true, true
 	}
-	a.Plain = !a.unusual && !l.unusual && a.Body <= MaxLoopAnswer-a.Head
+	a.Plain = a.Status != http.StatusMisdirectedRequest && !a.unusual && !l.unusual && a.Body <= MaxLoopAnswer-a.Head
 	return a, nil
 }
 

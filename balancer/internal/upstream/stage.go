@@ -1,6 +1,10 @@
 package upstream
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/halleycomet/halley/internal/web/movewire"
+)
 
 // Stage is how far a request to a comet came before it failed. What may be done
 // next depends on it (see failedAttempt.verdict).
@@ -54,8 +58,10 @@ const (
 	// UnknownSession: a comet that drains, to which the request was sent by address, does
 	// not know its session.
 	UnknownSession
+	// Misdirected: the comet has not processed the request, because its session is moving or has moved.
+	Misdirected
 
-	NumStages = int(UnknownSession) + 1
+	NumStages = int(Misdirected) + 1
 )
 
 // stageNames are the metric labels.
@@ -81,6 +87,7 @@ var stageNames = [NumStages]string{
 	ClientGone:     "gone",
 	Drained:        "turn",
 	UnknownSession: "stranger",
+	Misdirected:    "moved",
 }
 
 func (s Stage) String() string {
@@ -107,6 +114,8 @@ type Failure struct {
 	Reused bool // the connection had served before
 	// HeldConn is the connection on which the comet still holds the poll, if Stage is StillHeld.
 	HeldConn *Conn
+	// Absence is what the comet has said of the session, if Stage is Misdirected.
+	Absence movewire.Absence
 }
 
 func (f *Failure) Error() string { return f.Stage.String() + ": " + f.Err.Error() }

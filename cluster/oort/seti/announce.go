@@ -53,7 +53,7 @@ func (s *Seti) runAnnouncer(ctx context.Context) {
 		case <-later:
 		}
 		later = nil
-		if s.announceToPeers() {
+		if s.announceRound() {
 			later = time.After(batchPause)
 		}
 		sleep.For(ctx, batchPause)

@@ -106,8 +106,10 @@ func (s *Seti) askAllComets(ctx context.Context, q question) (Report, error) {
 		return Report{}, fmt.Errorf("seti: %s: %w", q.ask, ErrLeft)
 	}
 	r := s.askPeers(q)
+	endSend := s.sends.begin()
 	s.mu.Unlock()
 	own := s.executeLocally(q)
+	endSend()
 	s.awaitAnswers(ctx, r)
 
 	report := Report{Sessions: []SessionInfo{}, Missing: []Missing{}}

@@ -96,6 +96,8 @@ func (s *Seti) recordSessionEnd(session *comet.Session, cause comet.Cause) {
 		why = sessionnote.Disconnected
 	case comet.CauseQueue:
 		why = sessionnote.QueueFull
+	case comet.CauseMoved:
+		why = sessionnote.Moved
 	default: // whoever ended it has left a note
 	}
 	s.recordEvent(s.User(session), session, eventSessionEnded, string(why))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
 )
 
@@ -38,8 +39,11 @@ func (s *Seti) Send(channel string, data any, users ...string) error {
 		return fmt.Errorf("seti: send: %w", ErrLeft)
 	}
 	for _, user := range users {
-		here = append(here, s.sessions[user]...)
+		here = s.appendTakers(here, user, "")
 		s.forwardToPeers(user, bayeux.CleanChannel(channel), text)
+	}
+	if len(here) > 0 {
+		defer s.sends.begin()()
 	}
 	s.mu.RUnlock()
 	s.deliverLocally(here, channel, text)
@@ -79,13 +83,16 @@ func (s *Seti) forwardToPeers(user, channel string, data bayeux.RawJSON) {
 }
 
 // receiveMessage delivers a message from another comet. It is never passed on.
-func (s *Seti) receiveMessage(from string, message bayeux.RawJSON) {
+func (s *Seti) receiveMessage(from oort.Member, message bayeux.RawJSON) {
 	user, channel := message.Field("userId").Text(), message.Field("channel").Text()
 	if user == "" || !validChannel(channel) {
-		s.drops.count(dropMalformed, from)
+		s.drops.count(dropMalformed, from.URL)
 		return
 	}
-	s.deliverLocally(s.Sessions(user), channel, cmp.Or(message.Field("data"), "null"))
+	s.mu.RLock()
+	here := s.appendTakers(nil, user, from.ID)
+	s.mu.RUnlock()
+	s.deliverLocally(here, channel, cmp.Or(message.Field("data"), "null"))
 }
 
 // deliverLocally runs extensions and may end sessions, so the lock is not held.

@@ -60,9 +60,11 @@ type Seti struct {
 	wakeNotifier      chan struct{} // the same, for the listeners
 	remoteLimit       int           // of remoteBytes
 	onAssociate       []func(*comet.Session)
+	takes             func(*comet.Session, string) bool // by JoinMoves; may be nil
 
 	disconnects disconnects
 	recent      recentEvents
+	sends       sendsInProgress
 
 	mu            sync.RWMutex
 	sessions      map[string][]*comet.Session // by user
@@ -75,6 +77,8 @@ type Seti struct {
 	requests      map[uint64]*request
 	lastRequest   uint64
 	left          bool
+	nextRound     chan struct{}   // awaited by announceNow; may be nil
+	awaitedRounds []chan struct{} // those that have begun
 }
 
 // New creates a Seti and registers it with the cloud. It starts nothing; see [Seti.Run].
@@ -143,6 +147,6 @@ func (s *Seti) onMessage(from oort.Member, m *bayeux.Message) {
 	case m.Data.Field("presence") != "":
 		s.receivePresence(from, m.Data, m.Channel == channelAll)
 	default:
-		s.receiveMessage(from.URL, m.Data)
+		s.receiveMessage(from, m.Data)
 	}
 }

@@ -82,3 +82,6 @@ func ClosePayload(code Code, reason string) []byte {
 	}
 	return append(binary.BigEndian.AppendUint16(nil, uint16(code)), reason...)
 }
+
+// ReasonOf returns the reason in the payload of a close frame, which may be empty.
+func ReasonOf(payload []byte) []byte { return payload[min(len(payload), 2):] }

@@ -34,6 +34,7 @@ type Client struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	session    string // as the callbacks know it
+	handshakes int
 	connected  bool
 	subscribed string // the last session that has subscribed
 	messages   []Message
@@ -131,7 +132,12 @@ func (k *Client) update(change func()) {
 
 // record sets the callbacks.
 func (k *Client) record(cfg *client.Config) {
-	cfg.OnHandshake = func(r client.Reply) { k.update(func() { k.session = r.ClientID }) }
+	cfg.OnHandshake = func(r client.Reply) {
+		k.update(func() {
+			k.session = r.ClientID
+			k.handshakes++
+		})
+	}
 	cfg.OnConnect = func() {
 		k.update(func() { k.connected = true })
 		select {
@@ -183,13 +189,25 @@ func (k *Client) Ready() bool {
 	return k.ctx.Err() != nil || (k.connected && k.subscribed == id && comet != nil && comet.Running() && comet.Server.Session(id) != nil)
 }
 
-// Comet returns the comet whose latest start has created the client's session, or nil.
+// Comet returns the running comet that has the client's session, or else the one whose latest start has created it, or nil.
 func (k *Client) Comet() *Comet {
 	id := k.ClientID()
+	for _, comet := range k.cloud.Comets {
+		if comet.Running() && comet.Server.Session(id) != nil {
+			return comet
+		}
+	}
 	if i := slices.IndexFunc(k.cloud.Comets, func(comet *Comet) bool { return comet.created(id) }); i >= 0 {
 		return k.cloud.Comets[i]
 	}
 	return nil
+}
+
+// Handshakes returns how many sessions the client has begun.
+func (k *Client) Handshakes() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.handshakes
 }
 
 // Messages returns what the client has received on a channel.

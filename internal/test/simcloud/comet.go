@@ -35,9 +35,14 @@ type CometConfig struct {
 	DrainTimeout time.Duration
 	// PresenceChannels are those of node.Config.
 	PresenceChannels []string
+	// MoveSessions is that of node.Config. It is set by default, as in the program.
+	MoveSessions bool
 	// Setup, if set, is called before the server serves: for policies, extensions and listeners.
 	Setup func(*comet.Server)
 }
+
+// WithoutMoves is an option for comets: their clients handshake after a stop, a drain or a rebalancing.
+func WithoutMoves(cfg *CometConfig) { cfg.MoveSessions = false }
 
 // AddComets starts n comets, called comet-1, comet-2 and so on, and lets the cloud settle. The options change the
 // default configuration at each start.
@@ -58,7 +63,7 @@ func (c *Cloud) AddComets(n int, options ...func(*CometConfig)) []*Comet {
 func (k *Comet) Start() {
 	k.cloud.Helper()
 	gossip, ln := k.prepare(cluster.RoleComet)
-	cfg := CometConfig{Server: comet.DefaultConfig(), Gossip: gossip, Links: oort.DefaultConfig()}
+	cfg := CometConfig{Server: comet.DefaultConfig(), Gossip: gossip, Links: oort.DefaultConfig(), MoveSessions: true}
 	cfg.Server.Tag, cfg.Links.Secret, cfg.Links.Dial = k.run.tag, "simulated", k.DialContext
 	k.Store = k.cloud.Store.Conn()
 	cfg.Server.Store, k.run.store = k.Store, k.Store
@@ -68,7 +73,7 @@ func (k *Comet) Start() {
 	n, err := node.New(node.Config{
 		Listener: ln, URL: k.URL(), Name: k.Name(), Gossip: cfg.Gossip.Bind, Log: k.run.log,
 		Server: &cfg.Server, Cluster: &cfg.Gossip, Links: &cfg.Links, DrainTimeout: cfg.DrainTimeout,
-		PresenceChannels: cfg.PresenceChannels,
+		PresenceChannels: cfg.PresenceChannels, MoveSessions: cfg.MoveSessions,
 	})
 	k.cloud.must(err)
 	k.Members, k.Server, k.Links = n.Cluster(), n.Server(), n.Cloud()
@@ -85,9 +90,9 @@ func (k *Comet) Seti() *seti.Seti { return k.node.Seti() }
 // Node returns that of the latest start.
 func (k *Comet) Node() *node.Node { return k.node }
 
-// Clients returns the clients whose present session was created by the latest start of k.
+// Clients returns the clients for which [Client.Comet] is k.
 func (k *Comet) Clients() []*Client {
-	return slices.DeleteFunc(slices.Clone(k.cloud.Clients), func(client *Client) bool { return !k.created(client.ClientID()) })
+	return slices.DeleteFunc(slices.Clone(k.cloud.Clients), func(client *Client) bool { return client.Comet() != k })
 }
 
 func (k *Comet) created(clientID string) bool { return strings.HasPrefix(clientID, string(k.run.tag)) }

@@ -134,7 +134,7 @@ func (n *node) newIncarnation() (*incarnation, error) {
 	l.Node, err = cometnode.New(cometnode.Config{
 		Listener: l.cutter.wrapListener(listener), Name: n.name, Gossip: "127.0.0.1:0", Join: []string{d.members.Addr()},
 		Secret: d.secret, ClusterKey: base64.StdEncoding.EncodeToString(d.key),
-		DrainTimeout: 10 * leaveTimeout, Log: log, Server: &server, Links: &links,
+		DrainTimeout: 10 * leaveTimeout, Log: log, Server: &server, Links: &links, MoveSessions: true,
 	})
 	if err != nil {
 		listener.Close()

@@ -1,0 +1,67 @@
+package balancer
+
+import (
+	"context"
+	"time"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/web/movewire"
+)
+
+// Only a drained comet knows what has become of each session that it was told to release, so a drain asks it.
+
+// reportPause is the pause between two such questions.
+const reportPause = 250 * time.Millisecond
+
+// MoveResults says what has become of the sessions of one of Halley's comets since its drain began, through all balancers.
+type MoveResults struct {
+	// Continued counts the sessions that go on at another comet.
+	Continued int64 `json:"continued"`
+	// Handshakes counts those whose clients had to handshake, by reason.
+	Handshakes map[string]int64 `json:"handshakes,omitempty"`
+	// Pending counts those that are still on their way.
+	Pending int64 `json:"pending,omitempty"`
+}
+
+func (r *MoveResults) total() (n int64) {
+	if r == nil {
+		return -1
+	}
+	for _, count := range r.Handshakes {
+		n += count
+	}
+	return n + r.Continued
+}
+
+// fuller returns the one of two views of the same drain that has seen more. Either may be nil.
+func (r *MoveResults) fuller(other *MoveResults) *MoveResults {
+	if other.total() > r.total() {
+		return other
+	}
+	return r
+}
+
+// awaitsMoves reports whether the comet has released sessions that another has yet to take. It must keep running for them.
+func (dr *drain) awaitsMoves() bool {
+	results := dr.moves.Load()
+	return results != nil && results.Pending > 0
+}
+
+// followMoves keeps the drain's MoveResults current until ctx ends.
+func (m *drainManager) followMoves(ctx context.Context, dr *drain) {
+	for sleep.For(ctx, reportPause) {
+		report := m.giveOrder(dr.comet, movewire.Report, "")
+		results := &MoveResults{Handshakes: map[string]int64{}, Pending: report.Pending}
+		for why, total := range report.Departures {
+			switch n := total - dr.departedBefore[why]; {
+			case why == movewire.Continued:
+				results.Continued = n
+			case n > 0:
+				results.Handshakes[string(why.OrEnded())] += n
+			}
+		}
+		if results.total() >= dr.moves.Load().total() { // otherwise the comet has not responded
+			dr.moves.Store(results)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package oort
+
+// SteadyLinks returns the comets whose messages arrive here, by their IDs. Each has a number that changes whenever its link
+// breaks. steady is false while any other link has a session, or one has not confirmed that it forwards the channels.
+// A *node.Node needs this to move sessions.
+func (c *Cloud) SteadyLinks(channels ...string) (links map[string]uint64, steady bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	links = make(map[string]uint64, len(c.links))
+	steady = !c.closing
+	for _, l := range c.links {
+		switch l.state {
+		case Joined:
+			links[l.peerID] = l.session
+			steady = steady && l.forwardsAll(channels)
+		case Handshaken, Joining, Broken:
+			steady = false
+		case Dialing, Refused, Duplicate, Closed:
+		}
+	}
+	return links, steady
+}
+
+// forwardsAll reports whether the peer has confirmed each of the channels that can be observed. The lock is held.
+func (l *link) forwardsAll(channels []string) bool {
+	for _, channel := range channels {
+		if isObservable(channel) && l.subscriptions[channel] != subscriptionConfirmed {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,116 @@
+package seti
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/halleycomet/halley/comet"
+)
+
+// While a session moves, it is at two comets, and both get its user's messages. Each comet's mark says which of them takes which.
+
+// JoinMoves has the Seti take part in moves of sessions. A *node.Node calls it, before the first request. takes reports whether
+// a message from the comet with an Oort ID, which is empty for this one, is for a session here.
+//
+// announce returns true once all linked comets know the users that this one has now. betweenSends calls f while no message
+// to a user and no request is being sent. Its result waits until the earlier ones have had their effect here.
+func (s *Seti) JoinMoves(takes func(session *comet.Session, origin string) bool) (
+	announce func(context.Context) bool, betweenSends func(f func()) (wait func()),
+) {
+	s.takes = takes
+	return s.announceNow, s.betweenSends
+}
+
+// appendTakers appends the sessions of a user that are to get a message from a comet. The lock is held.
+func (s *Seti) appendTakers(to []*comet.Session, user, origin string) []*comet.Session {
+	for _, session := range s.sessions[user] {
+		if s.takes == nil || s.takes(session, origin) {
+			to = append(to, session)
+		}
+	}
+	return to
+}
+
+// sendsInProgress holds the sends that have gone to the other comets, and have yet to take effect here. That happens without
+// the Seti's lock, since it may run extensions that send.
+type sendsInProgress struct {
+	mu  sync.Mutex // a leaf
+	all map[chan struct{}]struct{}
+}
+
+// begin is called with the Seti's lock held. The result ends the send.
+func (p *sendsInProgress) begin() (end func()) {
+	done := make(chan struct{})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.all == nil {
+		p.all = map[chan struct{}]struct{}{}
+	}
+	p.all[done] = struct{}{}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.all, done)
+		close(done)
+	}
+}
+
+func (s *Seti) betweenSends(f func()) (wait func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	s.sends.mu.Lock()
+	defer s.sends.mu.Unlock()
+	earlier := slices.Collect(maps.Keys(s.sends.all))
+	return func() {
+		for _, done := range earlier {
+			<-done
+		}
+	}
+}
+
+// announceNow waits for the announcer's next complete round, and then for the answers to a ping that follows it on each link.
+func (s *Seti) announceNow(ctx context.Context) bool {
+	s.mu.Lock()
+	if s.nextRound == nil {
+		s.nextRound = make(chan struct{})
+	}
+	announced := s.nextRound
+	s.mu.Unlock()
+	wakeUp(s.wakeAnnouncer)
+	select {
+	case <-announced:
+	case <-ctx.Done():
+		return false
+	}
+	s.mu.Lock()
+	r := s.askPeers(question{ask: askPing})
+	s.mu.Unlock()
+	s.awaitAnswers(ctx, r)
+	return len(r.awaited) == 0
+}
+
+// announceRound is announceToPeers, and releases the callers of announceNow if all peers have been sent all they need.
+func (s *Seti) announceRound() (waits bool) {
+	s.mu.Lock()
+	if s.nextRound != nil {
+		s.awaitedRounds = append(s.awaitedRounds, s.nextRound)
+		s.nextRound = nil
+	}
+	s.mu.Unlock()
+	waits = s.announceToPeers()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.peers {
+		waits = waits || p.resync != resyncNone
+	}
+	if !waits {
+		for _, round := range s.awaitedRounds {
+			close(round)
+		}
+		s.awaitedRounds = nil
+	}
+	return waits
+}

@@ -1,0 +1,83 @@
+package access
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet"
+)
+
+// savedLogin is what travels with a session that moves to another comet. A visitor has neither a token nor a cookie.
+type savedLogin struct {
+	Token string `json:"token,omitempty"`
+
+	// Cookie is the name of the login cookie. The other comet takes the backend's word on it for as long as this one would have.
+	Cookie string          `json:"cookie,omitempty"`
+	Claims json.RawMessage `json:"claims,omitempty"`
+	Left   time.Duration   `json:"left,omitempty"`
+
+	Faye bool `json:"faye,omitempty"`
+}
+
+// SaveLogin implements [comet.MovePolicy]. A session with a postponed subscribe stays, since it awaits a handshake anyway.
+func (p *Policy) SaveLogin(s *comet.Session) (login string, ok bool) {
+	if p.hasPostponed(s) {
+		return "", false
+	}
+	saved := savedLogin{Faye: s.Attribute(attributeFaye) != nil}
+	switch who := identityOf(s); {
+	case who == nil:
+	case who.byCookie:
+		saved.Cookie = p.cfg.Backend.Cookie()
+		saved.Left = time.Until(who.ends)
+		saved.Claims, _ = json.Marshal(who.claims) // they have come from JSON
+	default:
+		saved.Token = who.token
+	}
+	if saved.Token == "" && saved.Cookie == "" && !saved.Faye {
+		return "", true // as from a comet without a policy
+	}
+	text, err := bayeux.JSON(saved)
+	return string(text), err == nil
+}
+
+// RestoreLogin implements [comet.MovePolicy]. A token is verified again, with this comet's keys. A login by cookie continues
+// without a question to the backend, if this comet takes the same cookie.
+func (p *Policy) RestoreLogin(s *comet.Session, login string) bool {
+	var saved savedLogin
+	if login != "" && json.Unmarshal([]byte(login), &saved) != nil {
+		return false
+	}
+	if saved.Faye {
+		s.SetAttribute(attributeFaye, true)
+	}
+	v := p.verifier.Load()
+	var who identity
+	switch {
+	case saved.Token != "" && v != nil:
+		var why Denial
+		if who, why = p.identifyByToken(v, saved.Token); why != "" {
+			return false
+		}
+	case saved.Cookie != "" && saved.Cookie == p.cfg.Backend.Cookie():
+		claims, err := decodeClaims(saved.Claims)
+		if err != nil || saved.Left <= 0 {
+			return false
+		}
+		who = identity{claims: claims, ends: time.Now().Add(saved.Left), byCookie: true}
+	default:
+		isVisitor := saved.Token == "" && saved.Cookie == ""
+		checksLogins := v != nil || p.cfg.Backend.Cookie() != ""
+		return isVisitor && (p.cfg.Anonymous || !checksLogins)
+	}
+	s.SetAttribute(attribute, &who)
+	return true
+}
+
+func (p *Policy) hasPostponed(s *comet.Session) bool {
+	p.postponing.Lock()
+	defer p.postponing.Unlock()
+	all, _ := s.Attribute(attributePostponed).(*postponements)
+	return all != nil && (all.retrying || len(all.waiting) > 0)
+}

@@ -1,0 +1,230 @@
+package comet
+
+import (
+	"crypto/subtle"
+	"encoding/json"
+	"slices"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/park"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/movewire"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// What a comet says to balancers about moves. Package movewire has the formats.
+
+// readBalancerHeader returns what a balancer that can follow sessions has said about a request. The key is empty if the request
+// has come any other way.
+func (m *mover) readBalancerHeader(ctx *fasthttp.RequestCtx) (r movewire.Request) {
+	if m == nil {
+		return r
+	}
+	value := ctx.Request.Header.Peek(movewire.Header)
+	n := len(m.key)
+	if len(value) < n || subtle.ConstantTimeCompare(value[:n], []byte(m.key)) == 0 {
+		return r
+	}
+	r.Key = m.key
+	if len(value) > n {
+		r.Verb, r.ClientID = movewire.ParseArguments(string(value[n:]))
+	}
+	return r
+}
+
+// serveOrder carries out a balancer's own request.
+func (m *mover) serveOrder(ctx *fasthttp.RequestCtx, order movewire.Request) {
+	allowBlocking(ctx)
+	var result movewire.Result
+	switch order.Verb {
+	case movewire.Release:
+		session := (*session)(m.srv.Session(order.ClientID))
+		result.Released = session != nil && m.release(m.srv.life, session, func() {})
+	case movewire.Claim, movewire.Find:
+		result = m.find(order.ClientID, order.Verb == movewire.Claim)
+	default:
+		result = m.report()
+	}
+	body, _ := json.Marshal(result) // it has nothing that can fail
+	ctx.SetContentType("application/json")
+	ctx.SetBody(body)
+}
+
+// allowBlocking is called before a handler waits, which it must not do on one of the few workers.
+func allowBlocking(ctx *fasthttp.RequestCtx) {
+	if c := park.ConnOf(ctx); c != nil {
+		c.Blocking()
+	}
+}
+
+// refuseMisdirected tells the balancer that a request has not been processed, because its session is not there to be served.
+func refuseMisdirected(ctx *fasthttp.RequestCtx, why movewire.Absence) {
+	ctx.SetStatusCode(fasthttp.StatusMisdirectedRequest)
+	ctx.Response.Header.Set(movewire.Header, string(why))
+}
+
+// enterSession sets x.session, after which leaveSession must follow. It waits for a session that is arriving, and calls
+// beforeWait first. If the result is not empty, the balancer is to look for the session elsewhere.
+func (x *exchange) enterSession(id string, beforeWait func()) movewire.Absence {
+	m := x.srv.mover
+	for {
+		session := x.findSession(id)
+		switch {
+		case m == nil, session != nil && !session.isClient():
+			x.session = session
+			return ""
+		case session == nil && x.viaBalancer && m.mayBeElsewhere(id):
+			return movewire.Unknown
+		case session == nil:
+			return ""
+		}
+		switch mv := session.enterExchange(x.viaBalancer); {
+		case mv == nil:
+			x.session = session
+			x.entered = session
+			return ""
+		case mv.arrives:
+			beforeWait()
+			<-mv.done
+		case x.viaBalancer:
+			return movewire.Released
+		default:
+			m.endEverywhere(id, movewire.NoBalancer)
+			return ""
+		}
+	}
+}
+
+// leaveSession follows enterSession, once the replies can no longer be overtaken by a close frame. It may be repeated.
+func (x *exchange) leaveSession() {
+	if x.entered != nil {
+		x.entered.leaveExchange()
+		x.entered = nil
+	}
+}
+
+// mayBeElsewhere reports whether another comet may have a session that this one lacks.
+func (m *mover) mayBeElsewhere(id string) bool {
+	tag, ok := sticky.ClientIDTag(id)
+	return ok && (tag != m.srv.cfg.Tag || m.hasReleased.Load())
+}
+
+// absenceOf says why the session for which a balancer opens a WebSocket is not there to be served. id may be empty.
+func (m *mover) absenceOf(ctx *fasthttp.RequestCtx, id string) movewire.Absence {
+	if id == "" {
+		return ""
+	}
+	x := &exchange{srv: m.srv, viaBalancer: true}
+	defer x.leaveSession()
+	return x.enterSession(id, func() { allowBlocking(ctx) })
+}
+
+// admitFrame is enterSession for a frame. It returns false if the frame is dropped, because its client is to go on at another
+// comet. The socket is then closed, or about to be.
+func (x *exchange) admitFrame(messages []bayeux.Message) bool {
+	m, k := x.srv.mover, x.sock
+	if len(messages) == 0 || messages[0].Channel == bayeux.MetaHandshake {
+		return !k.dropIfReleased(messages)
+	}
+	id := messages[0].ClientID
+	if k.dropIfReleased(messages) {
+		return false
+	}
+	absence := x.enterSession(id, func() {})
+	if absence != "" && k.dropIfReleased(messages) { // the release has come in between
+		return false
+	}
+	isInDoubt := absence != ""
+	mayLeave := !k.hadSession // otherwise this is a late message of an earlier session, as Faye's client repeats them
+	if absence == movewire.Unknown && mayLeave {
+		// The client of an opaque WebSocket has chosen this comet, and would choose it again.
+		switch result := m.find(id, false); {
+		case result.Comet == x.srv.cfg.Tag:
+			absence = x.enterSession(id, func() {})
+			isInDoubt = absence != ""
+		case result.Failed != "":
+			mayLeave = false
+			isInDoubt = result.Failed == movewire.Overload
+			x.failedMove = result.Failed
+		case result.Comet != "":
+			mayLeave = !k.isOpaque
+		}
+	}
+	if isInDoubt && slices.ContainsFunc(messages, changesSession) && m.searches.Allow() {
+		m.endEverywhere(id, movewire.Subscription)
+	}
+	if absence != "" && mayLeave {
+		k.close(wsframe.Restart, string(absence))
+		return false
+	}
+	return true
+}
+
+// changesSession reports whether a session must not go on if the message is not processed. Clients repeat only connects, and
+// are told when a publish fails.
+func changesSession(m bayeux.Message) bool {
+	return bayeux.KindOf(m.Channel) == bayeux.Meta && m.Channel != bayeux.MetaConnect && m.Channel != bayeux.MetaHistory
+}
+
+// dropIfReleased drops a frame that the client has sent before it could see its socket close for a move, and reports whether it did.
+func (k *socket) dropIfReleased(messages []bayeux.Message) bool {
+	if k.srv.mover == nil {
+		return false
+	}
+	mv := k.currentMove()
+	if mv != nil && slices.ContainsFunc(messages, changesSession) {
+		mv.fail(movewire.Subscription)
+	}
+	return mv != nil
+}
+
+// handleReleaseOrder reports whether the text of a close frame or a ping orders the release of the socket's session, and carries that out.
+func (k *socket) handleReleaseOrder(text []byte) bool {
+	m := k.srv.mover
+	if m == nil || subtle.ConstantTimeCompare(text, []byte(movewire.ReleaseText(m.key))) == 0 {
+		return false
+	}
+	session := k.currentSession()
+	if session == nil || session.peer {
+		k.close(wsframe.GoingAway, "")
+		return true
+	}
+	if !k.moving {
+		k.moving = true
+		k.srv.callbacks.Go(func() {
+			if !m.release(k.srv.life, session, func() {}) {
+				k.endMovedSession(session, moveGrace-drainGrace)
+			}
+		})
+	}
+	return true
+}
+
+// setMove notes that the socket's session has been released.
+func (k *socket) setMove(mv *sessionMove) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.move = mv
+}
+
+func (k *socket) currentMove() *sessionMove {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.move
+}
+
+// hasEnded reports whether the socket neither reads nor writes any more, and has left its session.
+func (k *socket) hasEnded() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.closed && k.session == nil
+}
+
+// hasClosedInOrder reports whether the close frame was written, and the other side has closed too.
+func (k *socket) hasClosedInOrder() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.closeFrameSent && k.peerEnded
+}

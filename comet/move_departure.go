@@ -1,0 +1,351 @@
+package comet
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/comet/internal/move"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/web/movewire"
+)
+
+// The old comet's part in a move.
+
+const (
+	// claimTimeout is how long a released session waits for a claim, beyond its client's interval. Faye's client pauses for
+	// 5 s after it has lost its WebSocket.
+	claimTimeout = 7 * time.Second
+	// promptClaim is the time within which a client that was present is expected at its new comet.
+	promptClaim = time.Second
+	// departureMemory is how long the old comet can say where a session has gone. It outlasts any claim that crosses the move.
+	departureMemory = 10 * time.Second
+)
+
+// departure is what the goroutine of a move at the old comet works with.
+type departure struct {
+	*sessionMove
+	mover   *mover
+	session *session
+	sock    *socket   // the session's at the release, or nil
+	seen    time.Time // when the client was last known to be there
+	settled func()    // called when the move no longer costs work, or waits for a client that is slow to come
+}
+
+// release stops serving a session, and begins its move. It returns false if the session stays, in which case nothing has
+// changed. It may wait for drainGrace. settled is called at least once, see departure.
+func (m *mover) release(ctx context.Context, session *session, settled func()) bool {
+	d := &departure{sessionMove: newSessionMove(session.id, false), mover: m, session: session, settled: settled}
+	waiting, cancel := context.WithTimeout(ctx, drainGrace)
+	defer cancel()
+	for {
+		if mv := session.move.Load(); mv != nil && !mv.arrives {
+			settled()
+			return true
+		}
+		why, mayPass := m.obstacleTo(session)
+		if why == "" && d.begin(ctx) {
+			return true
+		}
+		if why != "" && (!mayPass || !sleep.For(waiting, drainPause)) {
+			m.countStay(session, why)
+			settled()
+			return false
+		}
+	}
+}
+
+// countStay counts a session that was to move and does not. A balancer may ask again at each poll.
+func (m *mover) countStay(session *session, why movewire.Reason) {
+	session.mu.Lock()
+	isNew := !session.hasStayed && session.state.isLive()
+	session.hasStayed = true
+	session.mu.Unlock()
+	if isNew {
+		m.countDeparture(why)
+	}
+}
+
+// obstacleTo says why a session cannot be released now, and whether that may pass in a moment.
+func (m *mover) obstacleTo(session *session) (why movewire.Reason, mayPass bool) {
+	if why, mayPass := session.obstacleToMove(); why != "" {
+		return why, mayPass
+	}
+	if why := m.cluster.Obstacle(); why != "" {
+		return why, false
+	}
+	if _, ok := session.saveLogin(); !ok {
+		return movewire.Login, false
+	}
+	links, steady := m.cluster.Links()
+	if !steady || len(links) == 0 {
+		return movewire.Link, true
+	}
+	peers := m.peers()
+	for id := range links {
+		if peers[id] == nil { // a CometD server, or a comet whose link to this one is not up yet
+			return movewire.MixedCluster, true
+		}
+	}
+	return "", false
+}
+
+// obstacleToMove is obstacleTo for what lies in the session itself.
+func (s *session) obstacleToMove() (why movewire.Reason, mayPass bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.obstacleToMoveLocked()
+}
+
+func (s *session) obstacleToMoveLocked() (why movewire.Reason, mayPass bool) {
+	switch {
+	case !s.state.isLive() || s.drain != drainNone || s.srv.life.Err() != nil:
+		return movewire.Ended, false
+	case s.watcher || s.owner != nil || s.hasOutgoingExtension():
+		return movewire.Unsupported, false
+	case !s.viaBalancer:
+		return movewire.NoBalancer, false
+	case s.isMoving() || s.hasCalls() || s.handshakeSocket != nil || s.isNewWebSocketClientLocked():
+		return movewire.Busy, true
+	}
+	return "", false
+}
+
+// begin releases the session and starts the move, unless an obstacle has just come up.
+func (d *departure) begin(ctx context.Context) bool {
+	m, s := d.mover, d.session
+	m.hasReleased.Store(true)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if why, _ := s.obstacleToMoveLocked(); why != "" {
+		return false
+	}
+	d.sock = s.sock
+	d.seen = time.Now()
+	if s.sock == nil && !s.deadline.IsZero() {
+		d.seen = s.deadline.Add(-s.lifetimeLocked())
+	}
+	s.move.Store(d.sessionMove)
+	if s.held != nil && s.held.sock == nil {
+		s.endHeldConnectLocked(outcomeTimeout) // so that the client's next request comes, and leads to the claim
+	}
+	if d.sock != nil {
+		d.sock.setMove(d.sessionMove)
+	}
+	m.pending.Add(1)
+	m.mu.Lock()
+	m.departures[s.id] = d.sessionMove
+	m.mu.Unlock()
+	if !m.srv.callbacks.Go(func() { d.finish(d.run(ctx)) }) {
+		m.pending.Add(-1) // the comet has stopped, and closes everything
+	}
+	return true
+}
+
+// run takes the move through its steps, and returns why it has failed, or nothing.
+func (d *departure) run(ctx context.Context) movewire.Reason {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(d.mover.srv.life, cancel)()
+	if why := d.finishServing(ctx); why != "" {
+		return why
+	}
+	if why := d.awaitClaim(ctx); why != "" {
+		return why
+	}
+	ctx, stop := context.WithTimeout(ctx, moveTimeout)
+	defer stop()
+	offer, why := d.sendOffer(ctx)
+	if why != "" {
+		return why
+	}
+	if why := d.cut(ctx, offer); why != "" {
+		return why
+	}
+	return d.handOver(ctx, offer)
+}
+
+// finishServing lets the requests, calls and appends end that began before the release. Then it closes the WebSocket, so that
+// their replies come before the close frame.
+func (d *departure) finishServing(ctx context.Context) movewire.Reason {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	if why := d.mover.await(ctx, d.sessionMove, d.session.isAtRest); why != "" {
+		d.session.failCalls()
+		return replaceTimeout(why, movewire.Busy)
+	}
+	d.sock = cmp.Or(d.session.socket(), d.sock)
+	if d.sock == nil {
+		return ""
+	}
+	d.sock.close(wsframe.Restart, string(movewire.Released))
+	if why := d.await(ctx, nil, d.sock.hasEnded); why != "" {
+		return replaceTimeout(why, movewire.Connection)
+	}
+	if !d.sock.hasClosedInOrder() {
+		return movewire.Connection // what was written to it may be lost
+	}
+	d.session.noteWrittenAsArrived()
+	return ""
+}
+
+func replaceTimeout(why, by movewire.Reason) movewire.Reason {
+	if why == movewire.Timeout {
+		return by
+	}
+	return why
+}
+
+// isAtRest reports whether nothing is under way for the session that could change it, or that its client awaits a reply to.
+func (s *session) isAtRest() bool {
+	s.mu.Lock()
+	hasExchanges := s.exchanges > 0
+	s.mu.Unlock()
+	return !hasExchanges && !s.hasCalls() && !s.hasAppends()
+}
+
+// noteWrittenAsArrived is for a session whose WebSocket has closed in order. The messages that a counting client has yet to
+// count need not travel. If it lacks one after all, it has to handshake, as after any eviction.
+func (s *session) noteWrittenAsArrived() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isCountingClientLocked() {
+		s.mailbox.Evict(0, 0)
+		s.mailboxChangedLocked()
+	}
+	if s.follower != nil {
+		s.follower.cursors.ReplayArrived()
+	}
+}
+
+// awaitClaim waits until the client's next request has reached another comet.
+func (d *departure) awaitClaim(ctx context.Context) movewire.Reason {
+	d.session.mu.Lock()
+	interval := d.session.interval
+	d.session.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, d.seen.Add(interval+claimTimeout))
+	defer cancel()
+	defer time.AfterFunc(time.Until(d.seen.Add(promptClaim)), d.settled).Stop()
+	isClaimed := func() bool { return d.holds(func() bool { return d.step >= stepClaimed }) }
+	return replaceTimeout(d.await(ctx, nil, isClaimed), movewire.ClientAbsent)
+}
+
+// answerClaim tells another comet what this one knows of a session. The first comet that claims a released session gets it.
+func (m *mover) answerClaim(from string, claim *move.Message, session *session, departure *sessionMove) {
+	answer := &move.Message{Kind: move.Absent, Session: claim.Session, Claim: claim.Claim}
+	switch {
+	case departure != nil:
+		departure.update(func() {
+			switch {
+			case departure.failure != "" && departure.step < stepHanded:
+				answer.Kind = move.End
+				answer.Reason = departure.failure
+			case departure.step > stepReleased:
+				answer.Kind = move.Gone
+				answer.Tag = departure.partner.tag
+			case !claim.Takes:
+				answer.Kind = move.Released
+			default:
+				departure.step = stepClaimed
+				departure.partner = claimant{id: from, tag: claim.Tag, claim: claim.Claim}
+				answer = nil // the offer follows
+			}
+		})
+	case session != nil:
+		answer.Kind = move.Here
+		answer.Tag = string(m.srv.cfg.Tag)
+	}
+	if answer != nil {
+		m.send(m.peers()[from], answer)
+	}
+}
+
+// sendOffer describes the session to the new comet.
+func (d *departure) sendOffer(ctx context.Context) (*move.Offer, movewire.Reason) {
+	m := d.mover
+	links, comets, why := m.awaitSteadyLinks(ctx, d.sessionMove)
+	if why != "" {
+		return nil, why
+	}
+	d.update(func() { d.links = links })
+	offer, ok := d.session.describeForMove()
+	if !ok {
+		return nil, movewire.Login
+	}
+	offer.Comets = comets
+	offer.User = m.cluster.UserOf(d.session.asPublic())
+	return offer, m.sendWhole(ctx, d.sessionMove, d.partner, move.Offered, offer)
+}
+
+// cut waits until the new comet is ready, and has all comets divide their messages. It returns when this comet has queued
+// all that comes before the marks.
+//
+// The other comets are asked from here, behind whatever the client has published here. So each has delivered that before the
+// new comet, which awaits their marks, accepts the client's next message.
+func (d *departure) cut(ctx context.Context, offer *move.Offer) movewire.Reason {
+	m := d.mover
+	if why := m.await(ctx, d.sessionMove, func() bool { return d.message(move.Ready) != nil }); why != "" {
+		return why
+	}
+	d.update(func() { d.step = stepCutting })
+	position := max(d.message(move.Ready).Position, m.srv.storeHead(offer))
+	cut := &move.Message{Kind: move.Cut, Session: d.id, To: d.partner.id}
+	m.putMarks(d.session, cut, maps.Values(m.peers()))()
+	return m.await(ctx, d.sessionMove, func() bool { return d.hasAllMarks() && m.srv.hasDeliveredFromStore(position) })
+}
+
+// handOver ends the session here, and sends its state to the new comet.
+func (d *departure) handOver(ctx context.Context, offer *move.Offer) movewire.Reason {
+	m := d.mover
+	state, why := d.session.endForMove(offer)
+	if why != "" {
+		return why
+	}
+	m.srv.forgetSession(d.session, CauseMoved)
+	if why := m.sendWhole(ctx, d.sessionMove, d.partner, move.Handed, state); why != "" {
+		return why
+	}
+	d.update(func() { d.step = stepHanded })
+	return m.await(ctx, d.sessionMove, func() bool { return d.message(move.Done) != nil })
+}
+
+// finish records the end of the move. After a failure it ends the session, unless that is for the new comet to decide.
+func (d *departure) finish(why movewire.Reason) {
+	m := d.mover
+	var isHanded bool
+	var partner string
+	d.update(func() {
+		isHanded = d.step == stepHanded
+		partner = d.partner.id
+		if !isHanded {
+			d.failLocked(why)
+		}
+	})
+	if !isHanded {
+		m.srv.endUnmovedSession(d.session)
+		m.send(m.peers()[partner], &move.Message{Kind: move.End, Session: d.id, Reason: why})
+		m.srv.log.Debug("a session has not moved", zap.String("session", shortID(d.id)), zap.String("reason", string(why)))
+	}
+	if d.sock != nil {
+		d.sock.close(wsframe.Restart, "")
+	}
+	if why == "" || d.message(move.Done) != nil {
+		why = movewire.Continued
+	}
+	m.countDeparture(why)
+	m.pending.Add(-1)
+	d.settled()
+	close(d.done)
+	mv := d.sessionMove
+	time.AfterFunc(departureMemory, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.departures[mv.id] == mv {
+			delete(m.departures, mv.id)
+		}
+	})
+}

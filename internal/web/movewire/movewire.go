@@ -1,0 +1,131 @@
+// Package movewire is what a balancer and a comet tell each other about sessions that move between comets. The overview
+// of package comet describes a move as a whole.
+//
+// A comet that takes part in moves announces a random key in the gossip. A balancer puts that key into the header
+// Halley-Move, and removes the header from what clients send. The key thus proves that a request has come through a
+// balancer that can follow a session, and clients cannot give orders.
+//
+// On a client's request, the header has one of these forms:
+//
+//	KEY              any request
+//	KEY session ID   an upgrade for a WebSocket that is to continue this session
+//	KEY opaque       an upgrade for a WebSocket that the balancer can neither read nor take to another comet
+//
+// If the session is not there to be served, the comet processes nothing. It responds with status 421 and an [Absence] in
+// the same header, or closes the WebSocket with 1012 and the Absence as the reason.
+//
+// The balancer's own orders are POSTs without a body. Each gets a [Result] in JSON:
+//
+//	KEY release ID   stop serving the session, so that another comet can take it
+//	KEY claim ID     take over this session, which a comet has released
+//	KEY find ID      the same, but nothing shows that the session exists, so the comet may limit its effort
+//	KEY report       say what has become of the sessions that were to leave
+//
+// On a WebSocket, the order to release its session is a close frame with the code 1001, or on an opaque one a ping. Its
+// text is that of [ReleaseText].
+package movewire
+
+import (
+	"strings"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// Header is the name of the header, in requests and responses.
+const Header = "Halley-Move"
+
+// Ext is the key of an object in the ext of a connect's reply. After a move it names the session's new comet in the field
+// comet, and in a 402 it has the [Reason] in the field failed. Clients need not understand it.
+const Ext = "halley.move"
+
+// FailedExt returns the value of [Ext] in a 402.
+func FailedExt(why Reason) bayeux.RawJSON {
+	return bayeux.RawJSON("{}").With("failed", bayeux.String(string(why)))
+}
+
+// Verb says what a request with the header is for.
+type Verb string
+
+// The verbs; see the package overview.
+const (
+	Serve   Verb = ""
+	Session Verb = "session"
+	Opaque  Verb = "opaque"
+	Release Verb = "release"
+	Claim   Verb = "claim"
+	Find    Verb = "find"
+	Report  Verb = "report"
+)
+
+// IsOrder reports whether the verb is that of a request which the balancer makes itself.
+func (v Verb) IsOrder() bool { return v == Release || v == Claim || v == Find || v == Report }
+
+// Request is the value of the header in a request.
+type Request struct {
+	Key      string
+	Verb     Verb
+	ClientID string
+}
+
+func (r Request) String() string {
+	if r.Verb == Serve {
+		return r.Key
+	}
+	return strings.TrimSuffix(r.Key+" "+string(r.Verb)+" "+r.ClientID, " ")
+}
+
+// ParseArguments reads what follows the key in a request's header. It returns the verb Serve for anything that is invalid.
+func ParseArguments(text string) (verb Verb, clientID string) {
+	word, clientID, _ := strings.Cut(strings.TrimPrefix(text, " "), " ")
+	_, isClientID := sticky.ClientIDTag(clientID)
+	switch verb := Verb(word); verb {
+	case Opaque, Report:
+		return verb, ""
+	case Session, Release, Claim, Find:
+		if isClientID {
+			return verb, clientID
+		}
+	case Serve:
+	}
+	return Serve, ""
+}
+
+// ReleaseText returns the text of the frame that orders a comet to release the session of a WebSocket.
+func ReleaseText(key string) string { return string(Release) + " " + key }
+
+// Absence says why a comet has not served a session. It is empty if the comet has.
+type Absence string
+
+const (
+	// Released means that the comet has released the session, which waits for another comet to claim it.
+	Released Absence = "released"
+	// Unknown means that the comet does not have the session, but another may.
+	Unknown Absence = "unknown"
+)
+
+// ParseAbsence returns nothing for any other text.
+func ParseAbsence(text string) Absence {
+	for _, a := range []Absence{Released, Unknown} {
+		if text == string(a) {
+			return a
+		}
+	}
+	return ""
+}
+
+// Result is a comet's response to an order. If all its fields are empty, the comet has declined: it keeps the session
+// that it was to release, or another comet should be asked for the one that it was to find.
+type Result struct {
+	// Released reports that the session waits for another comet to claim it.
+	Released bool `json:"released,omitempty"`
+	// Comet is the tag of the comet that has the session now.
+	Comet sticky.Tag `json:"comet,omitempty"`
+	// Failed says why the session is gone.
+	Failed Reason `json:"failed,omitempty"`
+
+	// Departures counts the sessions that were to leave the comet since its start, by [Continued] or the reason for a
+	// handshake. Pending counts those that are still on their way.
+	Departures map[Reason]int64 `json:"departures,omitempty"`
+	Pending    int64            `json:"pending,omitempty"`
+}

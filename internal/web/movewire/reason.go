@@ -1,0 +1,54 @@
+package movewire
+
+// Reason says how a move has ended: the session has continued, or why its client has to handshake. It is a metric label.
+type Reason string
+
+// The results of a move. Explain has their meanings.
+const (
+	Continued    Reason = "continued"
+	NoBalancer   Reason = "no_balancer"
+	MixedCluster Reason = "mixed_cluster"
+	NoComet      Reason = "no_comet"
+	Unsupported  Reason = "unsupported"
+	Busy         Reason = "busy"
+	Overload     Reason = "overload"
+	Login        Reason = "login"
+	Subscription Reason = "subscription"
+	Store        Reason = "store"
+	Link         Reason = "link"
+	Connection   Reason = "connection"
+	Timeout      Reason = "timeout"
+	ClientAbsent Reason = "client_absent"
+	LoggedOut    Reason = "logged_out"
+	Ended        Reason = "ended"
+)
+
+var explanations = map[Reason]string{
+	Continued:    "the session continued on another comet",
+	NoBalancer:   "the client does not connect through a balancer that is in the gossip",
+	MixedCluster: "the cluster has a server or balancer that does not take part in moves",
+	NoComet:      "no other comet could take the session",
+	Unsupported:  "this kind of session cannot move",
+	Busy:         "the session's calls or subscribes did not finish in time",
+	Overload:     "too many sessions were moving at once",
+	Login:        "the new comet did not accept the login",
+	Subscription: "a subscription was refused by the new comet, or changed during the move",
+	Store:        "the two comets differ in their store or durable channels",
+	Link:         "a link between comets was broken, or a comet came or went",
+	Connection:   "the WebSocket did not close in order",
+	Timeout:      "a comet did not respond in time",
+	ClientAbsent: "the client did not come back in time",
+	LoggedOut:    "the server disconnected the session",
+	Ended:        "the session ended for another reason",
+}
+
+// Explain returns the meaning of a reason as a clause. It is empty for a reason of a later release.
+func (r Reason) Explain() string { return explanations[r] }
+
+// OrEnded returns r if it is known to this release, and otherwise Ended. That bounds the labels that other comets can cause.
+func (r Reason) OrEnded() Reason {
+	if r.Explain() == "" || r == Continued {
+		return Ended
+	}
+	return r
+}
