@@ -89,7 +89,14 @@ func (s *Seti) announceNow(ctx context.Context) bool {
 	r := s.askPeers(question{ask: askPing})
 	s.mu.Unlock()
 	s.awaitAnswers(ctx, r)
-	return len(r.awaited) == 0
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for url := range s.peers { // also those that were not awaited, because their link is broken
+		if r.answers[url] == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // announceRound is announceToPeers, and releases the callers of announceNow if all peers have been sent all they need.

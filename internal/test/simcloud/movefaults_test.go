@@ -134,6 +134,7 @@ func TestBrokenLinkDuringAMove(t *testing.T) {
 		m.awaitMoment()
 		i := m.Rand.IntN(len(m.Comets))
 		a, b := m.Comets[i], m.Comets[(i+1)%len(m.Comets)]
+		m.Note("the links between %s and %s are cut", a.Name(), b.Name())
 		a.Port(simcloud.BayeuxPort).With(b.Host).Cut()
 		m.awaitEnd()
 		m.finish(m.client)
@@ -185,6 +186,7 @@ func TestChangeOfSubscriptionsDuringAMove(t *testing.T) {
 						m.Fatal(err)
 					}
 				}
+				m.hasRacingResponses = true
 				m.awaitMoment()
 				err := change.do(m)
 				m.awaitEnd()
@@ -206,6 +208,7 @@ func TestPublishDuringAMove(t *testing.T) {
 	forEachMoment(t, func(m *disturbedMove) {
 		witness := m.others[0].AddClient(client.WebSocket, []string{said})
 		m.Settle()
+		m.hasRacingResponses = true
 		m.awaitMoment()
 		stream := m.client.Stream(said, time.Millisecond)
 		time.Sleep(2 * hopsOfAMove * hop)

@@ -24,6 +24,9 @@ type moveScene struct {
 
 	pause atomic.Int64 // between two numbers of a feed
 	feeds []*feed
+	// hasRacingResponses is set if a client that polls sends other requests. Their responses carry messages too, and may
+	// overtake a poll's, with or without a move.
+	hasRacingResponses bool
 }
 
 // The channels of a moveScene. Each client subscribes to the first two, and has the same user.
@@ -228,6 +231,9 @@ func (s *moveScene) finish(clients ...*simcloud.Client) {
 		for _, f := range s.feeds {
 			got := f.received(k)
 			for session, numbers := range got {
+				if s.hasRacingResponses && k.Transport == client.LongPolling {
+					slices.Sort(numbers)
+				}
 				for i := 1; i < len(numbers); i++ {
 					if numbers[i] != numbers[i-1]+1 {
 						s.Errorf("%s got %d after %d from %s on %s, in session %s", k.Name(), numbers[i], numbers[i-1], f.name, f.channel, session)
