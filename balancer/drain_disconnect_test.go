@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/valyala/fasthttp"
 )
 
 // The old sessions of moved clients are disconnected when due, and the queue of disconnects is bounded.
@@ -60,7 +61,7 @@ func TestSendOwnRequest(t *testing.T) {
 					stays <- conn
 				}()
 				out := upstream.Request{Head: []byte("POST / HTTP/1.1\r\nContent-Length: 0\r\n\r\n"), Wait: 20 * time.Second}
-				err := sendOwnRequest(&fleet.Comet{Backend: &backend{pool: p}}, &out, 20*time.Second)
+				_, err := sendOwnRequest(&fleet.Comet{Backend: &backend{pool: p}}, &out, 20*time.Second)
 				defer (<-stays).Close()
 				if keeps := p.NumIdle() == 1; !errors.Is(err, c.fails) || keeps != c.keeps || p.NumConns() != p.NumIdle() {
 					t.Errorf("%v; kept: %v; %d connections", err, keeps, p.NumConns())

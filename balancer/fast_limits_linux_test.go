@@ -11,11 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 // A request that needs the handler leaves the fast path before any of it is sent.
@@ -262,7 +263,7 @@ func TestFastPathInterruptsOnlyPolls(t *testing.T) {
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	postRaw(t, conn, publishBody("1", "x"))
 	b.until("it is under way", func() bool { return came.Load() == 1 })
-	b.fast.interruptPolls(backendOf(b.comet(a)).pool)
+	b.endPolls(backendOf(b.comet(a)).pool, false)
 	b.inLoop(func(*fastLoop) {})
 	close(release)
 	if res, body := httpAnswer(t, bufio.NewReader(conn)); res.StatusCode != 200 || body != "[]" {

@@ -49,6 +49,7 @@ func TestVerdictAfterFailure(t *testing.T) {
 		upstream.ClientBroke:    {dropClient, dropClient, dropClient, dropClient, dropClient, dropClient},
 		upstream.ClientGone:     {dropClient, dropClient, dropClient, dropClient, dropClient, dropClient},
 		upstream.Drained:        {retrySameComet, replySessionMoved, replySessionMoved, retrySameComet, replySessionMoved, replySessionMoved},
+		upstream.Misdirected:    {followMove, followMove, followMove, followMove, followMove, followMove},
 		upstream.UnknownSession: {reroute, reroute, reroute, reroute, reroute, reroute},
 	}
 	no, yes := func() bool { return false }, func() bool { return true }

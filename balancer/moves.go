@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
@@ -33,6 +34,15 @@ const (
 
 // ReasonNotMoved is a reason for the balancer's own answer: the session was to move to another comet, and has ended instead.
 const ReasonNotMoved Reason = "not_moved"
+
+// TagOfSession returns the tag of the comet that has a session, as far as this balancer knows, or nothing. A clientId begins
+// with the tag of the comet that has made it, but the session may have moved since.
+func (b *Balancer) TagOfSession(clientID string) string {
+	if c := b.fleet.Owner(clientID); c != nil {
+		return string(c.Tag)
+	}
+	return ""
+}
 
 // trail is what is known of a session that has to be looked for.
 type trail struct {
@@ -135,9 +145,14 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 	} else if next == nil {
 		next = t.at // it has responded, and knows whether it has lost the session itself
 	}
-	for range maxCometsAsked {
+	mayStay := t.absence == movewire.Released && t.at.Is(lifecycle.Healthy) // as in a rebalancing
+	for turn := range maxCometsAsked {
 		if next == nil {
 			next = b.fleet.PlaceMovedSession(&rq.RoutingKeys, asked)
+		}
+		if isLastChance := next == nil || turn == maxCometsAsked-1; isLastChance && mayStay {
+			next = t.at
+			mayStay = false
 		}
 		if next == nil || rq.searches > maxSearches {
 			break

@@ -173,7 +173,7 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 					session.beginConnect(polled)
 					session.holdConnect(h, time.Hour)
 				}
-				session.connects = c.connects
+				session.connects = int32(c.connects)
 				if _, told := session.beginDrain(); told != c.told {
 					t.Errorf("told: %v", told)
 				}

@@ -23,6 +23,8 @@ const (
 	// searchRate is how many claims a second a comet sends for sessions of which nothing is known, counting one for each
 	// receiver. Anybody can invent a clientId.
 	searchRate = 20_000
+	// searchTimeout is how long such a search waits for answers. After a crash, its client should be told at once.
+	searchTimeout = time.Second
 	// maxSearchDelay is how long such a search may wait for its turn.
 	maxSearchDelay = 2 * time.Second
 )
@@ -61,6 +63,9 @@ func (m *mover) find(id string, isExpected bool) movewire.Result {
 
 func (a *arrival) run(isExpected bool) movewire.Result {
 	m, s := a.mover, a.mover.srv
+	if _, departure, _ := m.lookUp(a.id); departure != nil && isExpected && !s.draining.Load() {
+		m.takeBack(departure)
+	}
 	if result, isKnown := m.findHere(a.id); isKnown {
 		return result
 	}
@@ -68,10 +73,14 @@ func (a *arrival) run(isExpected bool) movewire.Result {
 		return movewire.Result{} // its links are closing
 	}
 	peers := m.peers()
-	if !isExpected && !m.awaitTurnToSearch(len(peers)) {
-		return movewire.Result{Failed: movewire.Overload}
+	timeout := moveTimeout
+	if !isExpected {
+		if !m.awaitTurnToSearch(len(peers)) {
+			return movewire.Result{Failed: movewire.Overload}
+		}
+		timeout = searchTimeout
 	}
-	if result, isOffered := a.search(peers); !isOffered {
+	if result, isOffered := a.search(peers, timeout); !isOffered {
 		return result
 	}
 	ctx, cancel := context.WithTimeout(s.life, moveTimeout)
@@ -118,13 +127,13 @@ func (m *mover) awaitTurnToSearch(comets int) bool {
 }
 
 // search claims the session from all comets. Unless one offers it, the result says what they know.
-func (a *arrival) search(peers map[string]*session) (result movewire.Result, isOffered bool) {
+func (a *arrival) search(peers map[string]*session, timeout time.Duration) (result movewire.Result, isOffered bool) {
 	m := a.mover
 	claim := &move.Message{Kind: move.Claim, Session: a.id, Claim: a.claim, Tag: string(m.srv.cfg.Tag), Takes: m.srv.canAdopt()}
 	for _, peer := range peers {
 		m.send(peer, claim)
 	}
-	ctx, cancel := context.WithTimeout(m.srv.life, moveTimeout)
+	ctx, cancel := context.WithTimeout(m.srv.life, timeout)
 	defer cancel()
 	why := m.await(ctx, a.sessionMove, func() bool {
 		links, _ := m.cluster.Links()

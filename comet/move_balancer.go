@@ -138,9 +138,10 @@ func (x *exchange) admitFrame(messages []bayeux.Message) bool {
 	}
 	isInDoubt := absence != ""
 	mayLeave := !k.hadSession // otherwise this is a late message of an earlier session, as Faye's client repeats them
-	if absence == movewire.Unknown && mayLeave {
+	isReleased := absence == movewire.Released
+	if mayLeave && (absence == movewire.Unknown || (isReleased && k.isOpaque)) {
 		// The client of an opaque WebSocket has chosen this comet, and would choose it again.
-		switch result := m.find(id, false); {
+		switch result := m.find(id, isReleased); {
 		case result.Comet == x.srv.cfg.Tag:
 			absence = x.enterSession(id, func() {})
 			isInDoubt = absence != ""

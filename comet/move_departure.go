@@ -157,6 +157,9 @@ func (d *departure) run(ctx context.Context) movewire.Reason {
 	if why := d.awaitClaim(ctx); why != "" {
 		return why
 	}
+	if d.isTakenBack() {
+		return ""
+	}
 	ctx, stop := context.WithTimeout(ctx, moveTimeout)
 	defer stop()
 	offer, why := d.sendOffer(ctx)
@@ -232,6 +235,21 @@ func (d *departure) awaitClaim(ctx context.Context) movewire.Reason {
 	defer time.AfterFunc(time.Until(d.seen.Add(promptClaim)), d.settled).Stop()
 	isClaimed := func() bool { return d.holds(func() bool { return d.step >= stepClaimed }) }
 	return replaceTimeout(d.await(ctx, nil, isClaimed), movewire.ClientAbsent)
+}
+
+// takeBack has a released session stay, because no other comet has taken it. It returns when the move has ended.
+func (m *mover) takeBack(mv *sessionMove) {
+	mv.update(func() {
+		if mv.step == stepReleased {
+			mv.step = stepClaimed
+			mv.partner = claimant{id: m.cluster.ID(), tag: string(m.srv.cfg.Tag)}
+		}
+	})
+	<-mv.done
+}
+
+func (d *departure) isTakenBack() bool {
+	return d.holds(func() bool { return d.partner.id == d.mover.cluster.ID() })
 }
 
 // answerClaim tells another comet what this one knows of a session. The first comet that claims a released session gets it.
@@ -313,8 +331,29 @@ func (d *departure) handOver(ctx context.Context, offer *move.Offer) movewire.Re
 	return m.await(ctx, d.sessionMove, func() bool { return d.message(move.Done) != nil })
 }
 
-// finish records the end of the move. After a failure it ends the session, unless that is for the new comet to decide.
+// finish records the end of the move, and forgets it a while later.
 func (d *departure) finish(why movewire.Reason) {
+	m, mv := d.mover, d.sessionMove
+	if why == "" && d.isTakenBack() {
+		why = d.session.endMove()
+	}
+	if hasStayed := why == "" && d.isTakenBack(); !hasStayed {
+		m.countDeparture(d.conclude(why))
+	}
+	m.pending.Add(-1)
+	d.settled()
+	close(d.done)
+	time.AfterFunc(departureMemory, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.departures[mv.id] == mv {
+			delete(m.departures, mv.id)
+		}
+	})
+}
+
+// conclude returns the result of the move. After a failure it ends the session, unless that is for the new comet to decide.
+func (d *departure) conclude(why movewire.Reason) movewire.Reason {
 	m := d.mover
 	var isHanded bool
 	var partner string
@@ -334,18 +373,7 @@ func (d *departure) finish(why movewire.Reason) {
 		d.sock.close(wsframe.Restart, "")
 	}
 	if why == "" || d.message(move.Done) != nil {
-		why = movewire.Continued
+		return movewire.Continued
 	}
-	m.countDeparture(why)
-	m.pending.Add(-1)
-	d.settled()
-	close(d.done)
-	mv := d.sessionMove
-	time.AfterFunc(departureMemory, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.departures[mv.id] == mv {
-			delete(m.departures, mv.id)
-		}
-	})
+	return why
 }

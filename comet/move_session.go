@@ -124,7 +124,7 @@ func (s *Server) beginMovedSession(mv *sessionMove, offer *move.Offer) (*exchang
 		return nil, movewire.Login
 	}
 	session.acceptMove()
-	if !s.sessions.add(session) {
+	if !s.canAdopt() || !s.sessions.add(session) { // others may have arrived since the claim
 		return nil, movewire.NoComet
 	}
 	x := &exchange{srv: s, transport: session.via, session: session, remote: session.remote}
@@ -217,9 +217,14 @@ func (s *session) continueFrom(state *move.State) movewire.Reason {
 			return movewire.Ended
 		}
 	}
+	return s.endMove()
+}
+
+// endMove has this comet serve the session from now on, unless its move has failed.
+func (s *session) endMove() movewire.Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if why := mv.failed(); why != "" {
+	if why := s.move.Load().failed(); why != "" {
 		return why
 	}
 	s.touchLocked()

@@ -35,7 +35,7 @@ func (p *process) addDemoPage(ctx context.Context) (err error) {
 	b := &p.set.balancer
 	p.demoPage, err = show.New(context.WithoutCancel(ctx), show.Config{
 		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: show.OwnURL(scheme, at.Addr(), b.Path), Log: p.log,
-		Rebalancing: func() bool { return p.balancer.Rebalancing().UnderWay() },
+		Rebalancing: func() bool { return p.balancer.Rebalancing().UnderWay() }, TagOfSession: p.balancer.TagOfSession,
 	})
 	if err != nil {
 		return fmt.Errorf("demo-page: %w", err)

@@ -20,6 +20,9 @@ func (c *client) Received(text []byte) {
 	c.connectSentAt = 0
 	if !c.isArrival {
 		c.run.countDeliveries(c, text)
+		if result := crowd.ResultOfMove(text); result != "" {
+			c.run.tally.countMove(result, c.run.now())
+		}
 		return
 	}
 	for m, rest, found := c.run.marks.Next(text); found && !c.hasHeard; m, rest, found = c.run.marks.Next(rest) {

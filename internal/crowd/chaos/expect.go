@@ -45,6 +45,7 @@ var values = func() map[string]value {
 		"arrivals.failed":  {unitCount, func(r *Report) float64 { return float64(r.Total.Arrivals.Failed) }},
 		"arrivals.retried": {unitCount, func(r *Report) float64 { return float64(r.Total.Arrivals.Retried) }},
 		"hit":              {unitCount, func(r *Report) float64 { return float64(r.Total.Hit) }},
+		"moved":            {unitCount, func(r *Report) float64 { return float64(r.Total.Moved) }},
 		"away":             {unitCount, func(r *Report) float64 { return float64(r.Total.Away) }},
 		"absent":           {unitCount, func(r *Report) float64 { return float64(r.Clients - r.Connected) }},
 		"missed":           {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Missed) }},

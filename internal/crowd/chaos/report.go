@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // Report is what a run found. `comet chaos --json` prints it. Moments are seconds from when the publishing
@@ -87,6 +88,9 @@ type Outcome struct {
 	Hit int `json:"clients_hit"`
 	// Resumed counts reconnections that kept the session.
 	Resumed int `json:"sessions_resumed"`
+	// Moved counts the times that a session went on at another of Halley's comets, and NotMoved the moves that failed, by reason.
+	Moved    int                     `json:"sessions_moved"`
+	NotMoved map[movewire.Reason]int `json:"sessions_not_moved,omitempty"`
 	// Away counts the clients that had not come back when the run ended.
 	Away int `json:"clients_still_away"`
 	// Back is how long the clients that came back were away.

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,10 +58,21 @@ const deliveryDefinition = "A delivery is one message to one client."
 // describeOutcome returns sentences about what happened, the worst first.
 func (r *Report) describeOutcome(o *Outcome) []string { return r.describePart(o, "") }
 
+// describeMoves says how many sessions have moved between Halley's comets, and why others have not.
+func (o *Outcome) describeMoves() (lines []string) {
+	if o.Moved > 0 {
+		lines = append(lines, countNoun(o.Moved, "session")+" continued on another comet, without a handshake.")
+	}
+	for _, why := range slices.Sorted(maps.Keys(o.NotMoved)) {
+		lines = append(lines, fmt.Sprintf("%s had to handshake because %s.", countNoun(o.NotMoved[why], "client"), why.Explain()))
+	}
+	return lines
+}
+
 // describePart is describeOutcome for a part of the run, which the phrase when names.
 func (r *Report) describePart(o *Outcome, when string) []string {
 	if r.isUnaffected(o) && r.Total.Delivered > 0 {
-		return append([]string{"No client was affected: every message arrived once and on time."}, o.Arrivals.describe()...)
+		return slices.Concat([]string{"No client was affected: every message arrived once and on time."}, o.describeMoves(), o.Arrivals.describe())
 	}
 	var all []string
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
@@ -72,6 +84,7 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 	} else {
 		say("%s of %s lost the connection or the session, and %s.", formatNumber(o.Hit), countNoun(r.Connected, "client"), o.describeReconnects())
 	}
+	all = append(all, o.describeMoves()...)
 	switch {
 	case o.Back.Count == 0:
 	case o.Back.Count == 1:
@@ -163,7 +176,7 @@ func (r *Report) unnoticedFaultsNotice() string {
 // unnoticedFaultHint returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
 // that nothing was tested.
 func (r *Report) unnoticedFaultHint() []string {
-	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && r.isUnaffected(&f.Outcome) }) {
+	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && r.isUnaffected(&f.Outcome) && f.Moved == 0 }) {
 		return nil
 	}
 	return []string{

@@ -22,7 +22,7 @@ func (r *Report) Write(w io.Writer) error {
 	quiet := 0
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		if len(r.Faults) > manyFaults && r.isUnaffected(&f.Outcome) && f.Error == "" {
+		if len(r.Faults) > manyFaults && r.isUnaffected(&f.Outcome) && f.Error == "" && f.Moved == 0 {
 			quiet++
 			continue
 		}

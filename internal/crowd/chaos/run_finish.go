@@ -2,10 +2,12 @@ package chaos
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/program/redact"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 func (r *run) newReport() *Report {
@@ -134,6 +136,9 @@ func (r *run) countPublishes(windows []*window) []publishCounts {
 func (w *window) merge(other *window) {
 	w.latency.merge(other.latency)
 	w.arrivals.merge(&other.arrivals)
+	for result, n := range other.moves {
+		w.addMoves(result, n)
+	}
 	for i := range w.groups {
 		w.groups[i].merge(&other.groups[i])
 	}
@@ -173,6 +178,9 @@ func (r *run) outcomeOf(w *window, sizes []int, p publishCounts) Outcome {
 		}
 	}
 	o.Hit, o.Resumed, o.Away, o.Back, o.Deliveries = all.hit, all.resumed, all.away, all.back.percentiles(), all.Deliveries
+	o.Moved = w.moves[movewire.Continued]
+	o.NotMoved = maps.Clone(w.moves)
+	delete(o.NotMoved, movewire.Continued)
 	o.Silence, o.Arrivals = all.silence.percentiles(), w.arrivals.report()
 	return o
 }

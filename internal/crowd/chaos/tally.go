@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // transitMargin is how long before a fault a message may be due and still count as in transit when the fault
@@ -45,7 +47,8 @@ type window struct {
 	err      string
 	latency  histogram
 	arrivals arrivalCounts
-	groups   []group // by kind
+	moves    map[movewire.Reason]int // of sessions between Halley's comets, by result; may be nil
+	groups   []group                 // by kind
 }
 
 // group is what clients of one kind went through in a window.
@@ -174,6 +177,21 @@ func (t *tally) updateCounts(kind int, at time.Duration, count func(*Deliveries)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	count(&w.groups[kind].Deliveries)
+}
+
+// countMove counts a session that was to move to another comet.
+func (t *tally) countMove(result movewire.Reason, now time.Duration) {
+	w := t.windowAt(now)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.addMoves(result, 1)
+}
+
+func (w *window) addMoves(result movewire.Reason, n int) {
+	if w.moves == nil {
+		w.moves = map[movewire.Reason]int{}
+	}
+	w.moves[result] += n
 }
 
 // countHandshake counts a handshake request.

@@ -51,7 +51,7 @@ var (
 		jwt-jwks-file jwt-key-file jwt-leeway jwt-require-expiry jwt-secret-file lazy-channels max-channels
 		max-inactivity max-interval max-lazy-timeout max-message-size max-processing max-queue max-queue-bytes
 		max-sessions max-sessions-per-browser max-subscriptions max-total-queue-bytes meta-connect-deliver-only
-		multi-session-interval oort oort-channels peer-queue-factor presence-channels
+		move-sessions multi-session-interval oort oort-channels peer-queue-factor presence-channels
 		rules-file shutdown-timeout store-dir store-nodes sweep-period timeout
 		timestamp-extension timesync-extension trust-client-session url user-claim validate-message-fields
 		ws-enable-extension-permessage-deflate ws-idle-timeout ws-messages-per-frame ws-protocol

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/cluster/oort/seti"
@@ -93,6 +95,22 @@ func (k *Comet) Node() *node.Node { return k.node }
 // Clients returns the clients for which [Client.Comet] is k.
 func (k *Comet) Clients() []*Client {
 	return slices.DeleteFunc(slices.Clone(k.cloud.Clients), func(client *Client) bool { return client.Comet() != k })
+}
+
+// Arrivals returns how many sessions have moved to the latest start of k.
+func (k *Comet) Arrivals() int {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(k.node.Collectors()...)
+	families, err := registry.Gather()
+	k.cloud.must(err)
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			if family.GetName() == "halley_comet_moves_total" && m.GetLabel()[0].GetValue() == "in" && m.GetLabel()[1].GetValue() == "continued" {
+				return int(m.GetCounter().GetValue())
+			}
+		}
+	}
+	return 0
 }
 
 func (k *Comet) created(clientID string) bool { return strings.HasPrefix(clientID, string(k.run.tag)) }

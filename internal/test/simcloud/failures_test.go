@@ -91,8 +91,8 @@ func TestCometShutsDown(t *testing.T) {
 			s.Errorf("it is %v in the gossip, and %q at the balancer", gossip, state)
 		}
 		s.noticedNothing(s.spared)
-		s.missed(2, s.affected)
-		s.had(2, s.affected)
+		s.missed(0, s.affected)
+		s.had(1, s.affected)
 	})
 }
 
@@ -115,8 +115,8 @@ func TestOperatorDrainsAComet(t *testing.T) {
 			s.Error("the victim got new clients")
 		}
 		s.noticedNothing(s.spared)
-		s.missed(2, s.affected)
-		s.had(2, s.affected)
+		s.missed(0, s.affected)
+		s.had(1, s.affected)
 		if err := s.balancer.Undrain(s.victim.Name()); err != nil {
 			s.Fatal(err)
 		}

@@ -135,3 +135,36 @@ func TestClientsWithoutABalancerHandshake(t *testing.T) {
 		}
 	})
 }
+
+func TestSessionsContinueThroughARebalancing(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s := newMoveScene(c, 1)
+		clients := s.addClients(12)
+		c.AddComets(2, s.options...)
+		s.feedFrom(5*feedPause, c.Comets...)
+		rebalance(c, c.Balancers[0])
+		rebalanced(c, c.Balancers[0])
+		s.finish(clients...)
+		s.expectContinued(clients...)
+		wantClients(c, 4, 4, 4)
+	})
+}
+
+func TestSessionStaysIfTheRebalancingFindsNoRoomForIt(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s := newMoveScene(c, 1)
+		for range 8 {
+			s.addClient(clientKinds[0])
+		}
+		s.settleUsers()
+		c.AddComets(1, append(s.options, func(cfg *simcloud.CometConfig) { cfg.Server.MaxSessions = 1 })...)
+		s.feedFrom(5*feedPause, c.Comets...)
+		rebalance(c, c.Balancers[0])
+		rebalanced(c, c.Balancers[0])
+		s.finish(c.Clients...)
+		s.expectContinued(c.Clients...)
+		wantClients(c, 7, 1)
+	})
+}

@@ -20,12 +20,14 @@ import (
 // one session, a client gets the numbers of each feed without a gap, a duplicate or a change of order.
 type moveScene struct {
 	*simcloud.Cloud
-	policy *movePolicy
+	policy  *movePolicy
+	options []func(*simcloud.CometConfig) // of its comets
 
-	pause atomic.Int64 // between two numbers of a feed
-	feeds []*feed
-	// hasRacingResponses is set if a client that polls sends other requests. Their responses carry messages too, and may
-	// overtake a poll's, with or without a move.
+	pause         atomic.Int64 // between two numbers of a feed
+	feeds         []*feed
+	firstSessions map[*simcloud.Client]string
+	// hasRacingResponses is set if a client that polls sends other requests, as it also does in each new session. Their
+	// responses carry messages too, and may overtake a poll's, with or without a move.
 	hasRacingResponses bool
 }
 
@@ -95,12 +97,13 @@ func (p *movePolicy) RestoreLogin(_ *comet.Session, login string) bool {
 }
 
 // newMoveScene starts comets and one balancer.
-func newMoveScene(c *simcloud.Cloud, comets int, options ...func(*simcloud.CometConfig)) *moveScene {
-	s := &moveScene{Cloud: c, policy: new(movePolicy)}
+func newMoveScene(c *simcloud.Cloud, comets int) *moveScene {
+	s := &moveScene{Cloud: c, policy: new(movePolicy), firstSessions: map[*simcloud.Client]string{}}
 	withPolicy := func(cfg *simcloud.CometConfig) {
 		cfg.Setup = func(server *comet.Server) { server.SetPolicy(s.policy) }
 	}
-	c.AddComets(comets, append(options, withPolicy, simcloud.Durable(durableChannel))...)
+	s.options = []func(*simcloud.CometConfig){withPolicy, simcloud.Durable(durableChannel)}
+	c.AddComets(comets, s.options...)
 	c.AddBalancer()
 	return s
 }
@@ -141,6 +144,7 @@ func (s *moveScene) addClient(kind clientKind) *simcloud.Client {
 func (s *moveScene) settleUsers() {
 	s.Settle()
 	for _, k := range s.Clients {
+		s.firstSessions[k] = k.ClientID()
 		if at := k.Comet(); at != nil && at.Server.Session(k.ClientID()) != nil {
 			if err := at.Seti().Associate(sceneUser, at.Server.Session(k.ClientID())); err != nil {
 				s.Fatal(err)
@@ -231,7 +235,8 @@ func (s *moveScene) finish(clients ...*simcloud.Client) {
 		for _, f := range s.feeds {
 			got := f.received(k)
 			for session, numbers := range got {
-				if s.hasRacingResponses && k.Transport == client.LongPolling {
+				isFirstSession := session == s.firstSessions[k]
+				if (s.hasRacingResponses || !isFirstSession) && k.Transport == client.LongPolling {
 					slices.Sort(numbers)
 				}
 				for i := 1; i < len(numbers); i++ {

@@ -42,7 +42,11 @@ func rebalanced(c *simcloud.Cloud, b *simcloud.Balancer) *balancer.RebalanceStat
 	return b.Rebalancing()
 }
 
+// moves counts how often clients have changed their comet, with or without their sessions.
 func moves(c *simcloud.Cloud) (n int) {
+	for _, k := range c.Comets {
+		n += k.Arrivals()
+	}
 	for _, k := range c.Clients {
 		n += int(k.Stats().Handshakes) - 1
 	}

@@ -17,7 +17,7 @@
 // The balancer's own orders are POSTs without a body. Each gets a [Result] in JSON:
 //
 //	KEY release ID   stop serving the session, so that another comet can take it
-//	KEY claim ID     take over this session, which a comet has released
+//	KEY claim ID     take over this session, which a comet has released; that comet itself takes it back
 //	KEY find ID      the same, but nothing shows that the session exists, so the comet may limit its effort
 //	KEY report       say what has become of the sessions that were to leave
 //

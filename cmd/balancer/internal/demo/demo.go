@@ -149,7 +149,7 @@ func newDemo(ctx context.Context, cfg Config, listener net.Listener, storage sto
 	}
 	d.show, err = show.New(ctx, show.Config{
 		Fleet: d, Origins: d.origins, Cookie: front.Cookie, URL: show.OwnURL("http", listener.Addr(), Path), Log: cfg.Log,
-		Rebalancing: func() bool { return d.balancer.Rebalancing().UnderWay() },
+		Rebalancing: func() bool { return d.balancer.Rebalancing().UnderWay() }, TagOfSession: d.tagOfSession,
 	})
 	if err != nil {
 		return nil, err

@@ -29,6 +29,16 @@ func (d *demo) Comets() []show.Comet {
 	return out
 }
 
+// tagOfSession asks the comets, because only on Linux does the balancer know where the session of each WebSocket is.
+func (d *demo) tagOfSession(clientID string) string {
+	for _, n := range d.nodes {
+		if l := n.current(); l != nil && l.Server().Session(clientID) != nil {
+			return string(l.Server().Tag())
+		}
+	}
+	return ""
+}
+
 func (d *demo) findNode(name string) (*node, error) {
 	at := slices.IndexFunc(d.nodes, func(n *node) bool { return n.name == name })
 	if at < 0 {

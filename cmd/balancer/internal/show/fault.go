@@ -61,7 +61,7 @@ func (s *Show) causeFault(what, name string, do func(string) error) error {
 // with mu held.
 func (s *Show) markStranded(comets []Comet, since time.Time) {
 	for _, v := range s.visitors {
-		switch gone := v.connected && v.session != "" && cometOf(comets, v.session) < 0; {
+		switch gone := v.connected && v.session != "" && s.cometOf(comets, v.session) < 0; {
 		case !gone:
 			v.strandedAt = time.Time{}
 		case v.strandedAt.IsZero(), v.strandedAt.After(since):
@@ -147,6 +147,7 @@ type transportReport struct {
 	Clients   int     `json:"clients"`   // if any were hit, excludes those added after the fault
 	Hit       int     `json:"hit"`       // they lost their comet
 	Away      int     `json:"away"`      // they have no new comet yet
+	Moved     int     `json:"moved"`     // not hit, because their sessions went on at another comet
 	Median    float64 `json:"median_ms"` // until they were back
 	Worst     float64 `json:"worst_ms"`
 	Missed    int64   `json:"missed"` // by all, since the fault
@@ -177,6 +178,8 @@ func (s *Show) reportFault() faultReport {
 			case v.connected && v.fault != 0 && v.fault == s.fault.number:
 				m.Hit++
 				took = append(took, v.recoveryTime)
+			case v.movedIn != 0 && v.movedIn == s.fault.number:
+				m.Moved++
 			case v.addedAfterFault == s.fault.number:
 				later++
 			}

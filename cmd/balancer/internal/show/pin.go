@@ -35,15 +35,18 @@ func (s *Show) subtractOwnSessions(comets []Comet) []Comet {
 		own = append(own, v.session)
 	}
 	for _, session := range own {
-		if i := cometOf(comets, session); i >= 0 {
+		if i := s.cometOf(comets, session); i >= 0 {
 			comets[i].Sessions = max(0, comets[i].Sessions-1)
 		}
 	}
 	return comets
 }
 
-// cometOf returns the index of the comet that created a session, or -1.
-func cometOf(comets []Comet, session string) int {
+// cometOf returns the index of the comet that has a session, or -1.
+func (s *Show) cometOf(comets []Comet, session string) int {
+	if s.tagOfSession != nil {
+		session = cmp.Or(s.tagOfSession(session), session)
+	}
 	return slices.IndexFunc(comets, func(c Comet) bool { return c.Tag != "" && strings.HasPrefix(session, c.Tag) })
 }
 

@@ -135,7 +135,11 @@ func (s *Show) serveAPI(ctx *fasthttp.RequestCtx, rest, query string) {
 	case ctx.IsGet() && rest == "comets":
 		serveJSON(ctx, s.fleet.Comets())
 	case ctx.IsGet() && rest == "state":
-		serveJSON(ctx, s.currentState())
+		now := s.currentState()
+		if i := s.cometOf(now.Comets, string(ctx.QueryArgs().Peek("session"))); i >= 0 {
+			now.Holder = now.Comets[i].Tag
+		}
+		serveJSON(ctx, now)
 	case ctx.IsPost() && len(word) == 3 && word[0] == "comets":
 		switch err := s.runCommand(word[1], word[2]); {
 		case err == nil:

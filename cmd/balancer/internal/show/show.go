@@ -63,7 +63,9 @@ type Config struct {
 	URL string
 	// Rebalancing, if set, reports whether the balancer is evening out the load.
 	Rebalancing func() bool
-	Log         *zap.Logger
+	// TagOfSession, if set, returns the tag of the comet that has a session. Otherwise sessions are taken to stay where they began.
+	TagOfSession func(clientID string) string
+	Log          *zap.Logger
 }
 
 // Show serves the page and runs the clients shown on it.
@@ -74,7 +76,8 @@ type Show struct {
 	origins       origins.Policy
 	cookie        bayeux.Cookie
 	url           string
-	isRebalancing func() bool // may be nil
+	isRebalancing func() bool         // may be nil
+	tagOfSession  func(string) string // may be nil
 	dialer        *crowd.Dialer
 	log           *zap.Logger
 	addClients    chan int      // number of clients to add; 0 removes all
@@ -101,7 +104,8 @@ func New(ctx context.Context, cfg Config) (*Show, error) {
 	}
 	s := &Show{
 		fleet: cfg.Fleet, hasOrigins: len(cfg.Origins) > 0, origins: policy, cookie: cfg.Cookie, url: cfg.URL, isRebalancing: cfg.Rebalancing,
-		log: cmp.Or(cfg.Log, zap.NewNop()), addClients: make(chan int), faulted: make(chan struct{}, 1), ended: make(chan struct{}),
+		tagOfSession: cfg.TagOfSession,
+		log:          cmp.Or(cfg.Log, zap.NewNop()), addClients: make(chan int), faulted: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.dialer, err = crowd.NewDialer(ctx, cfg.URL, unverifiedTLSConfig(), "", replyTimeout)
 	if err != nil {
@@ -176,6 +180,7 @@ type state struct {
 	Comets  []Comet        `json:"comets"`
 	Number  int64          `json:"number"`  // the last that was published
 	Speaker string         `json:"speaker"` // the comet on which it was published
+	Holder  string         `json:"holder"`  // the tag of the comet that has the session named in the request, or empty
 	Resume  bool           `json:"resume"`  // clients continue durable channels after a move
 	Clients []visitorState `json:"clients"`
 	Fault   faultReport    `json:"fault"`
@@ -193,7 +198,7 @@ func (s *Show) currentState() state {
 	s.lastViewed.Store(time.Now().UnixNano())
 	now := state{Comets: s.fleet.Comets(), Resume: !s.resumeOff.Load(), Clients: []visitorState{}}
 	at := func(session string) string {
-		if i := cometOf(now.Comets, session); i >= 0 {
+		if i := s.cometOf(now.Comets, session); i >= 0 {
 			return now.Comets[i].Name
 		}
 		return ""

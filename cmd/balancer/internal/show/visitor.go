@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // numbersChannel is the channel of the messages that are counted.
@@ -45,6 +46,7 @@ type visitor struct {
 	strandedAt   time.Time     // when its comet was seen to be gone, until the client notices; otherwise zero
 	lostAt       time.Time     // when it lost its comet
 	fault        int           // number of the last fault that hit it, or 0
+	movedIn      int           // number of the last fault in which its session went on at another comet, or 0
 	recoveryTime time.Duration // until it was back
 
 	missed, caught int64
@@ -136,10 +138,19 @@ func (v *visitor) ReplyTimeout(held time.Duration) time.Duration { return held +
 func (v *visitor) Replied(*bayeux.Message)                       {}
 
 func (v *visitor) Received(text []byte) {
+	if crowd.ResultOfMove(text) == movewire.Continued {
+		v.markMoved()
+	}
 	all, _ := bayeux.Parse(text) // what cannot be read shows as missed
 	for i := range all {
 		v.countNumber(&all[i])
 	}
+}
+
+func (v *visitor) markMoved() {
+	v.show.mu.Lock()
+	defer v.show.mu.Unlock()
+	v.movedIn = v.show.recordCometLoss(time.Now())
 }
 
 func (v *visitor) markConnected() {

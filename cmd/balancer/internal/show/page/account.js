@@ -19,7 +19,7 @@ class Account {
     this.on = null; // the comet: {name, label}
     this.since = 0; // when it was lost; 0: it was not
     this.took = 0; // until there was another
-    this.moved = null; // the last time: {from, to, took}
+    this.moved = null; // the last time: {from, to, took}, or {from, to, kept} if the session went on
   }
 
   // lost notes that the tab has no comet any more. why is what people read until it has one.
@@ -92,6 +92,9 @@ class Account {
     if (this.since) {
       this.moved = { from: this.on, to: { name: comet.name, label: short(comet.label, 28) }, took: this.took };
       this.since = 0;
+    } else if (this.on && this.on.name !== comet.name) {
+      this.from = now;
+      this.moved = { from: this.on, to: { name: comet.name, label: short(comet.label, 28) }, kept: true };
     }
     this.on = { name: comet.name, label: short(comet.label, 28) };
   }
@@ -105,6 +108,7 @@ class Account {
     if (!moved) {
       return { missed, text: this.missed ? `This tab is on ${on.label} and has missed ${messages}.` : `This tab is on ${on.label} and has not missed any messages. Kill that comet to see what happens.` };
     }
+    if (moved.kept) return { missed, text: `This tab moved from ${moved.from.label} to ${moved.to.label}, kept its session and missed ${messages}.` };
     const way = moved.from.name === moved.to.name ? `lost ${moved.from.label} and was back on it` : `moved from ${moved.from.label} to ${moved.to.label}`;
     return { missed, caught: caughtUp(this.caught), text: `This tab ${way} after ${time(moved.took)} and missed ${messages}.` };
   }

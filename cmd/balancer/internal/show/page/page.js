@@ -54,9 +54,9 @@ function log(text, title = '') {
 }
 
 const labelOf = (name) => state.comets.find((comet) => comet.name === name)?.label ?? '';
-// A clientId begins with the tag of the comet that made it.
+// A clientId begins with the tag of the comet that made it. The balancer knows whether this tab's session has moved since.
 const cometOf = (id) => id ? state.comets.find((comet) => comet.tag && id.startsWith(comet.tag)) : undefined;
-const holder = () => cometOf(session);
+const holder = () => cometOf(session && state.session === session && state.holder || session);
 const isConnected = () => client?.state.status === 'connected';
 
 // tell says what this tab has lost.
@@ -173,7 +173,7 @@ function tint(name) {
 
 // knownOn counts the sessions on a comet of which the page knows whose they are.
 function knownOn(comet) {
-  const windows = [session, ...[...tabs.values()].map((tab) => tab.tag)].filter((id) => cometOf(id) === comet);
+  const windows = [holder()?.tag, ...[...tabs.values()].map((tab) => tab.tag)].filter((id) => cometOf(id) === comet);
   return windows.length + state.clients.filter((c) => c.comet === comet.name).length + (state.speaker === comet.name ? 1 : 0);
 }
 
@@ -188,9 +188,10 @@ function refresh() {
 async function look() {
   const before = new Map(state.clients.map((c) => [c.number, c.got])), last = state.number, begin = performance.now();
   try {
-    const response = await fetch(new URL('demo/state', base), { credentials: 'include', signal: AbortSignal.timeout(5000) });
+    const asked = session;
+    const response = await fetch(new URL(`demo/state?session=${encodeURIComponent(asked)}`, base), { credentials: 'include', signal: AbortSignal.timeout(5000) });
     if (!response.ok) throw new Error(`HTTP ${response.status}`);
-    state = await response.json();
+    state = { ...await response.json(), session: asked };
     first ??= state.fault;
     state.fault = newsFor(state.fault, state.clients, begin, first);
     picture.answers = true;

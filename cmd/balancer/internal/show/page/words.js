@@ -32,6 +32,7 @@ function ofKind(kind, away) {
   const missed = `${grouped(kind.missed)} missed`, one = kind.hit === 1, all = kind.hit === kind.clients;
   if (!kind.hit) {
     if (away === kind.clients) return { missed: '…', text: `${many(away, 'client')}, and no comet for ${away === 1 ? 'it' : 'them'} yet.` };
+    if (kind.moved) return { missed, text: `${kind.moved} of ${many(kind.clients, 'client')} moved and kept ${kind.moved === 1 ? 'its session' : 'their sessions'}.` };
     return { missed, text: kind.clients === 1 ? '1 client, and it did not have to move.' : `${many(kind.clients, 'client')}, and none had to move.` };
   }
   const who = all ? one ? 'The only client' : `All ${kind.clients} clients` : `${kind.hit} of ${many(kind.clients, 'client')}`;
@@ -86,7 +87,7 @@ function newsFor(fault, clients, age, first) {
   if (!fault.last_ms || fault.last_ms <= age) return fault;
   const kinds = fault.kinds.map((kind) => {
     const before = first.kinds.find((other) => other.transport === kind.transport)?.missed ?? 0;
-    return { ...kind, clients: clients.filter((c) => c.transport === kind.transport).length, hit: 0, away: 0, missed: Math.max(0, kind.missed - before) };
+    return { ...kind, clients: clients.filter((c) => c.transport === kind.transport).length, hit: 0, away: 0, moved: 0, missed: Math.max(0, kind.missed - before) };
   });
   return { what: '', ago_ms: 0, last_ms: 0, silent_ms: 0, kinds };
 }
