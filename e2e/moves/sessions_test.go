@@ -1,0 +1,230 @@
+//go:build e2e
+
+package moves
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// listener is a client of any library, as far as the rule of moves is concerned.
+type listener struct {
+	name       string
+	heard      func() []said
+	handshakes func() int
+	story      func() string
+}
+
+// Unchanged clients of each library keep their sessions through a rolling restart, a drain and a rebalancing. Each gets
+// every message once and in order, while all comets publish.
+func TestSessionsContinue(t *testing.T) {
+	s := open(t, 3, "--slow-start", "0s")
+	listeners := s.listenWithEveryClient()
+	speakers := make([]*speaker, len(s.comets))
+	var spoken []*speaker
+	speak := func(i int) {
+		speakers[i] = s.startSpeaker(s.comets[i])
+		spoken = append(spoken, speakers[i])
+	}
+	// The comets publish only during each step, because a browser cannot report its messages as fast as it gets them.
+	during := func(step string, do func()) {
+		t.Helper()
+		for i := range s.comets {
+			speak(i)
+		}
+		do()
+		for _, p := range speakers {
+			p.stop()
+		}
+		for _, l := range listeners {
+			l.expect(t, step, spoken)
+		}
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+
+	during("a rolling restart", func() {
+		for i, m := range s.comets {
+			speakers[i].stop() // a session without a balancer does not move
+			if status := m.Stop(proc.Patience); status != 0 {
+				t.Errorf("%s ended with status %d", m.Name, status)
+			}
+			s.again(i)
+			speak(i)
+		}
+	})
+	during("two drains", func() {
+		for _, m := range s.comets[:2] {
+			out := s.runCommand("drain", "--wait", m.Name)
+			if !strings.Contains(out, "had to handshake: 0") {
+				t.Errorf("the drain of %s says:\n%s", m.Name, out)
+			}
+		}
+	})
+	for _, m := range s.comets[:2] {
+		s.runCommand("undrain", m.Name)
+	}
+	s.covered()
+	during("a rebalancing", func() { s.runCommand("rebalance", "--wait") })
+	if n := s.comets[2].Counter("halley_comet_moves_total", `direction="out"`, `result="continued"`); int(n) < len(listeners)/3 {
+		t.Errorf("the rebalancing has moved only %v of %d sessions", n, len(listeners))
+	}
+}
+
+// runCommand runs a command of the balancer's program against the scene's balancer, and returns what it prints.
+func (s *scene) runCommand(args ...string) string {
+	s.Helper()
+	out, err := exec.CommandContext(s.Context(), proc.Program(s.T, "balancer"), append(args, "--admin", s.front.Admin)...).CombinedOutput()
+	if err != nil {
+		s.Fatalf("balancer %q: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+// listenWithEveryClient subscribes a client of each library to the news, on each of its transports.
+func (s *scene) listenWithEveryClient() (all []listener) {
+	s.Helper()
+	var clients []*peer.Client
+	add := func(h *peer.Host, o peer.Options, transports ...string) {
+		for _, o.Transport = range transports {
+			o.URL, o.Defaults = s.front.URL(), true
+			c := h.Open(s.T, o)
+			c.Name = fmt.Sprintf("%s (%s, ack %t, number %d)", c.Name, o.Transport, o.Ack, len(clients))
+			c.Subscribe(news)
+			clients = append(clients, c)
+		}
+	}
+	for _, project := range []string{peer.JavaScript(), "java-client", "faye"} {
+		h := peer.StartHost(s.T, project, "")
+		add(h, peer.Options{Project: project}, peer.WebSocket, peer.LongPolling)
+		if project != "faye" {
+			add(h, peer.Options{Project: project, Ack: true}, peer.WebSocket, peer.LongPolling)
+		}
+	}
+	if !testenv.Race {
+		browser := peer.StartBrowser(s.T)
+		add(browser, peer.Options{Project: peer.JavaScript()}, peer.WebSocket, peer.LongPolling, peer.CallbackPolling)
+	}
+	for _, c := range clients {
+		c.Connected(proc.Patience, 0)
+		c.Subscribed(proc.Patience, 0, news)
+		began := time.Now()
+		all = append(all, listener{
+			name: c.Name, heard: func() []said { return heard(s.T, c, news) }, handshakes: func() int { return c.Times("handshake") },
+			story: func() string { return story(c, 0, began) },
+		})
+	}
+	return append(all, s.listenInGo(client.WebSocket), s.listenInGo(client.LongPolling))
+}
+
+func (s *scene) listenInGo(transport client.Transport) listener {
+	s.Helper()
+	var mu sync.Mutex
+	var got []said
+	cfg := client.DefaultConfig(s.front.URL())
+	cfg.Transports = []client.Transport{transport}
+	cfg.OnMessage = func(m *bayeux.Message) {
+		var one said
+		if json.Unmarshal([]byte(m.Data), &one) == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			got = append(got, one)
+		}
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.others.Go(func() { _ = c.Run(s.Context()) }) // an early end shows as missed messages
+	proc.Until(s.T, proc.Patience, "the Go client has subscribed", func() error { return c.Subscribe(s.Context(), news) })
+	return listener{
+		name: fmt.Sprint("the Go client on ", transport),
+		heard: func() []said {
+			mu.Lock()
+			defer mu.Unlock()
+			return slices.Clone(got)
+		},
+		handshakes: func() int { return int(c.Stats().Handshakes) },
+		story:      func() string { return "" },
+	}
+}
+
+// speaker publishes numbered news directly at one comet, 100 a second.
+type speaker struct {
+	name string
+	last atomic.Int64 // the latest number that was accepted
+	stop func()
+}
+
+func (s *scene) startSpeaker(at *cloud.Comet) *speaker {
+	s.Helper()
+	w := wire.New(s.T, at.URL())
+	w.MustHandshake()
+	ctx, cancel := context.WithCancel(s.Context())
+	ended := make(chan struct{})
+	p := &speaker{name: at.Name + " " + w.ClientID, stop: func() { cancel(); <-ended }}
+	s.others.Go(func() {
+		defer close(ended)
+		tick := time.NewTicker(10 * time.Millisecond)
+		defer tick.Stop()
+		for n := 1; ctx.Err() == nil; n++ {
+			if reply, err := w.Publish(news, said{By: p.name, N: n}.String()); err != nil || !reply.Successful {
+				if ctx.Err() == nil {
+					s.Errorf("%s cannot publish: %+v, %v", p.name, reply, err)
+				}
+				return
+			}
+			p.last.Store(int64(n))
+			<-tick.C
+		}
+	})
+	return p
+}
+
+// expect waits until the listener has all that has been published by now, and checks the rule.
+func (l listener) expect(t *testing.T, after string, speakers []*speaker) {
+	t.Helper()
+	want := map[string]int{}
+	for _, p := range speakers {
+		want[p.name] = int(p.last.Load())
+	}
+	var broken error
+	proc.Until(t, proc.Patience, l.name+" has heard everything after "+after, func() error {
+		last := map[string]int{}
+		for _, m := range l.heard() {
+			if m.N != last[m.By]+1 && broken == nil {
+				broken = fmt.Errorf("it got number %d of %s after %d", m.N, m.By, last[m.By])
+			}
+			last[m.By] = m.N
+		}
+		if n := l.handshakes(); n != 1 {
+			broken = fmt.Errorf("it has handshaken %d times", n)
+		}
+		for name, n := range want {
+			if last[name] < n && broken == nil {
+				return fmt.Errorf("it has %d of %d from %s%s", last[name], n, name, l.story())
+			}
+		}
+		return nil
+	})
+	if broken != nil {
+		t.Errorf("%s, after %s: %v%s", l.name, after, broken, l.story())
+	}
+}
