@@ -53,7 +53,8 @@
 //     message with 503::no_comet, and closes it with 1013. If a comet is back when that message arrives, a handshake
 //     still gets this answer, but any other message gets no reply before the close, so that the client sends it again.
 //   - If the comet drains, the client's next connect is answered at once, with the waiting messages, 402 and the advice
-//     to handshake.
+//     to handshake. If it is one of Halley's comets and releases the session, the request goes to the session's new comet
+//     instead, and the client notices nothing (moves.go).
 //   - If the comet of a WebSocket is lost, the balancer answers the messages that await a reply; a connect gets 402
 //     with the advice to handshake. The WebSocket then continues with the comet that takes the handshake
 //     (websocket_move.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
@@ -171,6 +172,7 @@
 //	upstream.Pool.mu              the connections to one comet
 //	upload.mu                     the deadlines of one upload
 //	sticktable.Table.mu           the learned sessions
+//	whereabouts.Table.mu          the sessions that have moved
 //	metrics.mu, cometCounts.mu    counters
 //	admission.mu, connLimiter.mu  limits
 //	tunnel.Set                    one lock for each set of tunnels

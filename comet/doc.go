@@ -91,6 +91,23 @@
 // While the socket works, a full queue gives up its oldest written messages rather than the session. If the socket then
 // breaks before the client has read those, the session ends, as for any full queue.
 //
+// # Moves
+//
+// In a node with MoveSessions, a session can continue at another comet under the same clientId (move*.go). Either it misses
+// nothing, or it ends, and its client handshakes.
+//
+//  1. The old comet releases the session, when it drains or a balancer says so. It finishes what has begun, closes the
+//     WebSocket, refuses further requests unprocessed, and goes on queueing.
+//  2. The client's next request makes the balancer choose a new comet, which claims the clientId from all comets.
+//  3. The old comet offers the subscriptions and the login. The new comet checks them by its own rules, and waits until all
+//     comets forward it the channels and know that it has the user.
+//  4. Each comet sends both a mark, between two of its messages. The old comet queues what precedes each mark, and the new
+//     comet what follows. The store's mark is a position.
+//  5. The old comet ends the session and sends its queue, counters and cursors. The new comet puts those messages first, and
+//     serves the request.
+//
+// Package internal/web/movewire has what is said to balancers, and comet/internal/move what is said between comets.
+//
 // # Embedding
 //
 // [Server.Serve] serves on a listener of its own. To serve other things as well, call [Server.Run] yourself, and mount
@@ -224,7 +241,7 @@
 // [New] starts none. [Server.Run] removes expired sessions, and starts and ends a goroutine that
 // notices when clients hang up. Each remote call has a goroutine, and so has a local session while
 // its callbacks run. With durable channels, two read and check the store, a few serve clients that
-// catch up, and a session has one while it has appends under way. [Server.Serve] adds those of fasthttp.
+// catch up, and a session has one while it has appends under way or is leaving in a move. [Server.Serve] adds those of fasthttp.
 //
 // Connections that wait have neither a goroutine nor a buffer: idle connections, connects that have been held for more
 // than a few milliseconds, and silent WebSockets. They are parked (comet/internal/park), and a poller notices when the client

@@ -33,7 +33,8 @@ const (
 
 // Drain sends clients to other comets, gracefully and at a limited rate. It returns the number of
 // clients not yet told to move, which is 0 unless ctx ends first. Once Drain is called, handshakes are
-// refused with the advice to handshake elsewhere. Each session is served as usual until it is drained:
+// refused with the advice to handshake elsewhere. If the comet takes part in moves (see the package overview), each session
+// that can move does so, and Drain waits for its new comet. Any other is served as usual until it is drained:
 //
 //   - A held connect is answered with 402 and advice to handshake, together with the messages queued for
 //     the session.
