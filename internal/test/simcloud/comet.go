@@ -39,6 +39,8 @@ type CometConfig struct {
 	PresenceChannels []string
 	// MoveSessions is that of node.Config. It is set by default, as in the program.
 	MoveSessions bool
+	// Node, if set, changes the configuration that was made of the other fields.
+	Node func(*node.Config)
 	// Setup, if set, is called before the server serves: for policies, extensions and listeners.
 	Setup func(*comet.Server)
 }
@@ -72,11 +74,15 @@ func (k *Comet) Start() {
 	for _, option := range k.options {
 		option(&cfg)
 	}
-	n, err := node.New(node.Config{
+	whole := node.Config{
 		Listener: ln, URL: k.URL(), Name: k.Name(), Gossip: cfg.Gossip.Bind, Log: k.run.log,
 		Server: &cfg.Server, Cluster: &cfg.Gossip, Links: &cfg.Links, DrainTimeout: cfg.DrainTimeout,
 		PresenceChannels: cfg.PresenceChannels, MoveSessions: cfg.MoveSessions,
-	})
+	}
+	if cfg.Node != nil {
+		cfg.Node(&whole)
+	}
+	n, err := node.New(whole)
 	k.cloud.must(err)
 	k.Members, k.Server, k.Links = n.Cluster(), n.Server(), n.Cloud()
 	k.node = n

@@ -1,0 +1,116 @@
+package simcloud_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/test/simcloud"
+)
+
+const (
+	presentKey = "the key that both comets know, of 32 bytes or more"
+	otherKey   = "the key that only the second comet has, of 32 bytes"
+	room       = "/rooms/1"
+)
+
+// withTokens is an option for comets that verify tokens with a key, end sessions at their expiry, and keep presence.
+func withTokens(c *simcloud.Cloud, key string) func(*simcloud.CometConfig) {
+	path := filepath.Join(c.TempDir(), "key")
+	if err := os.WriteFile(path, []byte(key), 0o600); err != nil {
+		c.Fatal(err)
+	}
+	return func(cfg *simcloud.CometConfig) {
+		cfg.PresenceChannels = []string{room}
+		cfg.Node = func(n *node.Config) {
+			n.Access = new(access.DefaultConfig())
+			n.Access.SecretFile = path
+			n.Access.EndExpired = true
+			n.UserClaim = "sub"
+		}
+	}
+}
+
+// logIn starts a client of the first balancer with a token that has presentKey's signature.
+func logIn(c *simcloud.Cloud, transport client.Transport, user string, lifetime time.Duration, channels ...string) *simcloud.Client {
+	claims := jwt.MapClaims{"sub": user, "exp": time.Now().Add(lifetime).Unix()}
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(presentKey))
+	if err != nil {
+		c.Fatal(err)
+	}
+	return c.Balancers[0].AddClient(transport, channels, func(cfg *client.Config) {
+		cfg.HandshakeExt = func() bayeux.RawJSON { return `{"token":` + bayeux.String(token) + `}` }
+	})
+}
+
+func forEachTransport(t *testing.T, test func(*simcloud.Cloud, client.Transport)) {
+	t.Parallel()
+	for _, transport := range []client.Transport{client.LongPolling, client.WebSocket} {
+		t.Run(string(transport), func(t *testing.T) {
+			t.Parallel()
+			simcloud.Test(t, func(c *simcloud.Cloud) { test(c, transport) })
+		})
+	}
+}
+
+func TestUserPresenceAndExpiryMoveWithTheSession(t *testing.T) {
+	forEachTransport(t, func(c *simcloud.Cloud, transport client.Transport) {
+		const lifetime = 5 * time.Minute
+		old := c.AddComets(1, withTokens(c, presentKey))[0]
+		c.AddBalancer()
+		expiry := time.Now().Add(lifetime)
+		ann := logIn(c, transport, "ann", lifetime, room)
+		watcher := logIn(c, transport, "bob", time.Hour, "/presence"+room)
+		next := c.AddComets(1, withTokens(c, presentKey))[0]
+		id := ann.ClientID()
+		time.Sleep(10 * time.Second)
+		old.Stop()
+		time.Sleep(30 * time.Second) // longer than presence remembers a user who has gone
+
+		if err := next.Seti().Send("/notice", "hello", "ann"); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if got := ann.Messages("/notice"); len(got) != 1 || got[0].Session != id {
+			c.Errorf("the user's first session did not get the one message: %v", got)
+		}
+		lists := watcher.Messages("/presence" + room)
+		for _, m := range lists[1:] {
+			if strings.Contains(string(m.Data.Field("left")), "ann") || m.Data.Field("count") != "1" {
+				c.Errorf("presence says %s", m.Data)
+			}
+		}
+		if last := lists[len(lists)-1]; last.Data.Field("users") != `["ann"]` || watcher.Handshakes() != 1 {
+			c.Errorf("the watcher has begun %d sessions, and was last told %s", watcher.Handshakes(), last.Data)
+		}
+
+		time.Sleep(time.Until(expiry) - time.Second)
+		if next.Server.Session(id) == nil {
+			c.Error("the session has ended before its token")
+		}
+		c.Until("the session has ended with its token", func() bool { return next.Server.Session(id) == nil })
+	})
+}
+
+func TestSessionDoesNotMoveToACometWithoutItsKey(t *testing.T) {
+	forEachTransport(t, func(c *simcloud.Cloud, transport client.Transport) {
+		old := c.AddComets(1, withTokens(c, presentKey))[0]
+		c.AddBalancer()
+		ann := logIn(c, transport, "ann", time.Hour, room)
+		next := c.AddComets(1, withTokens(c, otherKey))[0]
+		id := ann.ClientID()
+		old.Stop()
+		c.Until("the client has lost its session", func() bool { return ann.ClientID() != id })
+		if n := next.Server.Sessions(); n > 0 || next.Arrivals() > 0 {
+			c.Errorf("the comet has %d sessions, and %d have arrived", n, next.Arrivals())
+		}
+	})
+}
