@@ -21,7 +21,7 @@ func TestDrainingCometLosesOnlyTheMove(t *testing.T) {
 		rate         = 20 // clients a second
 	)
 	c := cloud.New(t)
-	leaves := c.Comet("comet-1", "--drain-timeout", drainTimeout.String(), "--drain-rate", strconv.Itoa(rate))
+	leaves := c.Comet("comet-1", "--drain-timeout", drainTimeout.String(), "--drain-rate", strconv.Itoa(rate), withoutMoves)
 	stays := c.Comet("comet-2")
 	c.Linked(leaves, stays)
 	b := c.Balancer("balancer")
@@ -53,3 +53,6 @@ func TestKilledCometLosesOnlyTheMove(t *testing.T) {
 	b.Covers(comets...)
 	wantOnlyTheMove(t, audit(t, b.URL(), 60, comets[0].Kill))
 }
+
+// withoutMoves is for the tests of clients that have to handshake. Package moves tests sessions that continue.
+const withoutMoves = "--move-sessions=false"

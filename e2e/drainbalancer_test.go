@@ -50,7 +50,7 @@ func askAdmin(b *cloud.Balancer, method, path string) (comets []cometStatus, err
 func TestBalancerDrainsAComet(t *testing.T) {
 	const perSecond = 20
 	c := cloud.New(t)
-	left := c.Comet("comet-1", "--timeout", "4s")
+	left := c.Comet("comet-1", "--timeout", "4s", withoutMoves)
 	stays := c.Comet("comet-2", "--timeout", "4s")
 	c.Linked(left, stays)
 	b := c.Balancer("balancer", "--drain-time", "20s", "--drain-rate", fmt.Sprint(perSecond))

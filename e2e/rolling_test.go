@@ -17,7 +17,7 @@ import (
 func TestRollingRestart(t *testing.T) {
 	const drainTimeout = 20 * time.Second
 	c := cloud.New(t)
-	flags := []string{"--drain-timeout", drainTimeout.String(), "--drain-rate", "50"}
+	flags := []string{"--drain-timeout", drainTimeout.String(), "--drain-rate", "50", withoutMoves}
 	comets := make([]*cloud.Comet, 3)
 	for i := range comets {
 		comets[i] = c.Comet(fmt.Sprintf("comet-%d", i+1), flags...)

@@ -28,4 +28,8 @@
 // And how long clients are away when their server is killed, behind each proxy:
 //
 //	HALLEY_FAILOVER=3 go test -tags e2e ./e2e/bench -run 'TestFailover$' -v
+//
+// And what they notice when their comet is stopped, with and without moves of sessions:
+//
+//	HALLEY_MOVES=3 go test -tags e2e ./e2e/bench -run 'TestMoves$' -v
 package bench

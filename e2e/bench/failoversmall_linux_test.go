@@ -8,3 +8,8 @@ import "testing"
 func TestSmallFailoverRuns(t *testing.T) {
 	t.Logf("\n%s", measureFailovers(t, 1, failovers(t, 100)))
 }
+
+// TestSmallMovesRun is one round of TestMoves. It asserts no figure either.
+func TestSmallMovesRun(t *testing.T) {
+	t.Logf("\n%s", measureMoves(t, 1, 100))
+}

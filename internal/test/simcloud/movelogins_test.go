@@ -1,9 +1,13 @@
 package simcloud_test
 
 import (
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
 )
@@ -113,4 +118,61 @@ func TestSessionDoesNotMoveToACometWithoutItsKey(t *testing.T) {
 			c.Errorf("the comet has %d sessions, and %d have arrived", n, next.Arrivals())
 		}
 	})
+}
+
+// cookieBackend accepts every cookie as Ann's for a while, and counts the questions.
+type cookieBackend struct{ questions atomic.Int64 }
+
+const cookieLifetime = 2 * time.Minute
+
+func (b *cookieBackend) RoundTrip(*http.Request) (*http.Response, error) {
+	b.questions.Add(1)
+	answer := fmt.Sprintf(`{"user":"ann","expires_in":%d}`, int(cookieLifetime.Seconds()))
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(answer))}, nil
+}
+
+// takes is an option for comets that ask b about the cookie with this name.
+func (b *cookieBackend) takes(cookie string) func(*simcloud.CometConfig) {
+	return func(cfg *simcloud.CometConfig) {
+		cfg.Node = func(n *node.Config) {
+			n.Access = new(access.DefaultConfig())
+			n.Backend = backend.Config{URL: "https://app.example", Secret: "whsec_" + strings.Repeat("A", 32), Transport: b, Cookie: cookie}
+		}
+	}
+}
+
+func TestLoginByCookieMovesOnlyToACometThatTakesTheCookie(t *testing.T) {
+	t.Parallel()
+	for cookie, continues := range map[string]bool{"login": true, "another": false} {
+		t.Run(cookie, func(t *testing.T) {
+			t.Parallel()
+			simcloud.Test(t, func(c *simcloud.Cloud) {
+				b := new(cookieBackend)
+				old := c.AddComets(1, b.takes("login"))[0]
+				front := c.AddBalancer()
+				expiry := time.Now().Add(cookieLifetime)
+				ann := front.AddClient(client.LongPolling, []string{room}, func(cfg *client.Config) {
+					cfg.Header = http.Header{"Cookie": {"login=secret"}, "Origin": {"http://" + front.Addr(simcloud.BayeuxPort)}}
+				})
+				next := c.AddComets(1, b.takes(cookie))[0]
+				id := ann.ClientID()
+				time.Sleep(cookieLifetime / 2)
+				old.Stop()
+				session := next.Server.Session(id)
+				if (session != nil) != continues || b.questions.Load() != 1 {
+					c.Fatalf("the session has continued: %t, and the backend was asked %d times", session != nil, b.questions.Load())
+				}
+				if !continues {
+					return
+				}
+				if user := next.Seti().User(session); user != "ann" {
+					c.Errorf("its user is %q", user)
+				}
+				c.Until("the login has expired", func() bool { return next.Server.Session(id) == nil })
+				if late := time.Since(expiry); late < -cookieLifetime/10 || late > 5*time.Second { // logins end a little early, at random
+					c.Errorf("the session has ended %v after its login", late)
+				}
+			})
+		})
+	}
 }
