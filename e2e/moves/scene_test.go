@@ -25,18 +25,25 @@ const news = "/news"
 // scene is a cloud and a balancer, which all clients reach through one door: they have one address.
 type scene struct {
 	*testing.T
-	cloud  *cloud.Cloud
-	comets []*cloud.Comet
-	front  *cloud.Balancer
-	door   *cut.Proxy
-	others sync.WaitGroup
-	came   int // clients
+	cloud         *cloud.Cloud
+	comets        []*cloud.Comet
+	front         *cloud.Balancer
+	door          *cut.Proxy
+	others        sync.WaitGroup
+	came          int // clients
+	movesSessions bool
 }
 
-// open starts n comets, and a balancer with these flags.
+// open starts n comets whose clients have to handshake when they leave, and a balancer with these flags.
 func open(t *testing.T, n int, flags ...string) *scene {
 	t.Helper()
-	s := &scene{T: t, cloud: cloud.New(t)}
+	return openScene(&scene{T: t}, n, flags...)
+}
+
+func openScene(s *scene, n int, flags ...string) *scene {
+	t := s.T
+	t.Helper()
+	s.cloud = cloud.New(t)
 	t.Cleanup(s.others.Wait)
 	s.add(n)
 	s.front = s.cloud.Balancer("balancer", append([]string{"--access-log", "stdout"}, flags...)...)
@@ -49,10 +56,12 @@ func open(t *testing.T, n int, flags ...string) *scene {
 func (s *scene) add(n int) {
 	s.Helper()
 	for range n {
-		s.comets = append(s.comets, s.cloud.Comet(fmt.Sprint("comet-", len(s.comets)+1)))
+		s.comets = append(s.comets, s.cloud.Comet(fmt.Sprint("comet-", len(s.comets)+1), s.movesFlag()))
 	}
 	s.cloud.Linked(s.living()...)
 }
+
+func (s *scene) movesFlag() string { return fmt.Sprint("--move-sessions=", s.movesSessions) }
 
 // living are the comets that have not ended.
 func (s *scene) living() []*cloud.Comet {
@@ -63,7 +72,7 @@ func (s *scene) living() []*cloud.Comet {
 func (s *scene) again(numbers ...int) {
 	s.Helper()
 	for _, i := range numbers {
-		s.comets[i] = s.cloud.Comet(s.comets[i].Name, "--listen", s.comets[i].Listen)
+		s.comets[i] = s.cloud.Comet(s.comets[i].Name, "--listen", s.comets[i].Listen, s.movesFlag())
 	}
 	s.cloud.Linked(s.living()...)
 	s.covered()

@@ -34,7 +34,7 @@ type listener struct {
 // Unchanged clients of each library keep their sessions through a rolling restart, a drain and a rebalancing. Each gets
 // every message once and in order, while all comets publish.
 func TestSessionsContinue(t *testing.T) {
-	s := open(t, 3, "--slow-start", "0s")
+	s := openScene(&scene{T: t, movesSessions: true}, 3, "--slow-start", "0s")
 	listeners := s.listenWithEveryClient()
 	speakers := make([]*speaker, len(s.comets))
 	var spoken []*speaker
