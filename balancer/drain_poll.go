@@ -50,6 +50,9 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
 		dr.lastPoll.Store(now.UnixNano())
 	}
+	if rq.prior != nil && b.fleet.MoveKey(d.Comet) != "" {
+		return // the fast path has sent it, so its session is released at the next poll
+	}
 	if !dr.mayMoveClients(b.fleet.Snapshot()) {
 		return // it stays, or there is nowhere to go
 	}
@@ -60,7 +63,7 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
 	}
-	if rq.prior == nil && b.releaseSession(rq, d, dr, &m) {
+	if b.releaseSession(rq, d, dr, &m) {
 		return // the comet will refuse the poll, which then follows the session
 	}
 	m.drain, m.usesAck, m.forced = dr, connect.ExtField("ack") != "", late

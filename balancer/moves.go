@@ -96,7 +96,7 @@ func (b *Balancer) routeToSession(rq *request, t trail) (fleet.Decision, *outcom
 		if !b.mayHaveMoved(rq, d) {
 			return d, nil
 		}
-		t.absence = movewire.Unknown
+		t = trail{absence: movewire.Unknown}
 	}
 	if o := b.followSession(rq, t); o != nil {
 		return fleet.Decision{}, o
@@ -160,6 +160,9 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 		rq.out.Worker.Blocking()
 		switch result := b.drains.giveOrder(next, verb, rq.ClientID); {
 		case result.Failed != "":
+			if result.Failed.IsInDoubt() && rq.hasSubscribe() {
+				b.drains.giveOrder(next, movewire.End, rq.ClientID)
+			}
 			return notMoved(result.Failed.OrEnded())
 		case result.Comet != "":
 			return b.noteWhereabouts(rq, t, result.Comet)
@@ -192,8 +195,7 @@ func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcom
 
 // notMoved tells a client that its session is lost. Unless that is certain, a refused subscribe also ends the session here.
 func notMoved(why movewire.Reason) *outcome {
-	isCertain := why != movewire.NoComet && why != movewire.Overload
-	return &outcome{why: ReasonNotMoved, sessionLost: isCertain, reply: func(m *bayeux.Message) bayeux.Reply {
+	return &outcome{why: ReasonNotMoved, sessionLost: !why.IsInDoubt(), reply: func(m *bayeux.Message) bayeux.Reply {
 		r := reply.SessionLost(m)
 		if m.Channel != bayeux.MetaConnect {
 			return r

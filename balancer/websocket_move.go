@@ -44,19 +44,14 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	if !repeats && !isPlanned && !s.moving.moves.allow(now) {
 		return nil, false
 	}
-	resumes := s.b.live.sharesSessions(s.owner.comet)
+	resumes := isPlanned || s.b.live.sharesSessions(s.owner.comet)
 	if resumes && s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
 		return nil, false
-	}
-	if isPlanned && s.dialogue.Subscribing() {
-		s.b.endedSessions.Add(s.session) // the comet may not have read that
-	} else if isPlanned {
-		resumes = true
-		s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
 	}
 	if !s.dialogue.CanReplyToPending(now) {
 		return nil, false
 	}
+	s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
 	s.moving.formerComets = append(s.moving.formerComets, s.owner.comet.Incarnation())
 	if len(s.moving.formerComets) > maxSocketMoves {
 		s.moving.formerComets = s.moving.formerComets[1:]

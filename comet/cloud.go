@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/move"
 )
 
 // Cloud connects a comet with others. Without a Cloud, a comet serves alone. The methods are called from many
@@ -46,6 +47,9 @@ type Cloud interface {
 // the first request.
 func (s *Server) SetCloud(c Cloud) {
 	s.cloud = c
+	if host, ok := c.(move.Host[*Session]); ok {
+		s.enableMoves(host.JoinMoves())
+	}
 	for _, pattern := range s.channels.interest.always {
 		if c != nil {
 			c.Interest(pattern, true)

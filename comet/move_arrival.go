@@ -144,6 +144,7 @@ func (a *arrival) search(peers map[string]*session, timeout time.Duration) (resu
 		return movewire.Result{}, true
 	}
 	result, answered := a.bestAnswer()
+	_, areLinksSteady := m.cluster.Links()
 	switch {
 	case why != "" && why != movewire.Timeout:
 		return movewire.Result{Failed: why}, false
@@ -151,6 +152,8 @@ func (a *arrival) search(peers map[string]*session, timeout time.Duration) (resu
 		return result, false
 	case answered < len(peers):
 		m.endEverywhere(a.id, movewire.Link) // the comet that is silent may have it
+		return movewire.Result{Failed: movewire.Link}, false
+	case !areLinksSteady:
 		return movewire.Result{Failed: movewire.Link}, false
 	}
 	return movewire.Result{Failed: movewire.Ended}, false

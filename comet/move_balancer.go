@@ -44,6 +44,8 @@ func (m *mover) serveOrder(ctx *fasthttp.RequestCtx, order movewire.Request) {
 		result.Released = session != nil && m.release(m.srv.life, session, func() {})
 	case movewire.Claim, movewire.Find:
 		result = m.find(order.ClientID, order.Verb == movewire.Claim)
+	case movewire.End:
+		m.endUnknownSession(order.ClientID)
 	default:
 		result = m.report()
 	}
@@ -147,14 +149,14 @@ func (x *exchange) admitFrame(messages []bayeux.Message) bool {
 			isInDoubt = absence != ""
 		case result.Failed != "":
 			mayLeave = false
-			isInDoubt = result.Failed == movewire.Overload
+			isInDoubt = result.Failed.IsInDoubt()
 			x.failedMove = result.Failed
 		case result.Comet != "":
 			mayLeave = !k.isOpaque
 		}
 	}
-	if isInDoubt && slices.ContainsFunc(messages, changesSession) && m.searches.Allow() {
-		m.endEverywhere(id, movewire.Subscription)
+	if isInDoubt && slices.ContainsFunc(messages, changesSession) {
+		m.endUnknownSession(id)
 	}
 	if absence != "" && mayLeave {
 		k.close(wsframe.Restart, string(absence))
@@ -181,7 +183,7 @@ func (k *socket) dropIfReleased(messages []bayeux.Message) bool {
 	return mv != nil
 }
 
-// handleReleaseOrder reports whether the text of a close frame or a ping orders the release of the socket's session, and carries that out.
+// handleReleaseOrder reports whether the text of a ping orders the release of the socket's session, and carries that out.
 func (k *socket) handleReleaseOrder(text []byte) bool {
 	m := k.srv.mover
 	if m == nil || subtle.ConstantTimeCompare(text, []byte(movewire.ReleaseText(m.key))) == 0 {

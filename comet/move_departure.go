@@ -40,7 +40,11 @@ type departure struct {
 // changed. It may wait for drainGrace. settled is called at least once, see departure.
 func (m *mover) release(ctx context.Context, session *session, settled func()) bool {
 	d := &departure{sessionMove: newSessionMove(session.id, false), mover: m, session: session, settled: settled}
-	waiting, cancel := context.WithTimeout(ctx, drainGrace)
+	patience := drainGrace
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(deadline)/4) // leave time to drain the session instead
+	}
+	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
 		if mv := session.move.Load(); mv != nil && !mv.arrives {
@@ -83,15 +87,31 @@ func (m *mover) obstacleTo(session *session) (why movewire.Reason, mayPass bool)
 	}
 	links, steady := m.cluster.Links()
 	if !steady || len(links) == 0 {
-		return movewire.Link, true
+		return movewire.Link, m.isLinkTroubleRecent()
 	}
 	peers := m.peers()
 	for id := range links {
 		if peers[id] == nil { // a CometD server, or a comet whose link to this one is not up yet
-			return movewire.MixedCluster, true
+			return movewire.MixedCluster, m.isLinkTroubleRecent()
 		}
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.troubleSeen = time.Time{}
 	return "", false
+}
+
+// isLinkTroubleRecent notes that the links are in the way of a move, and reports whether that is recent enough to pass soon.
+// Otherwise each session of a drain would wait for it in turn.
+func (m *mover) isLinkTroubleRecent() bool {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.troubleSeen) > departureMemory {
+		m.troubleBegan = now
+	}
+	m.troubleSeen = now
+	return now.Sub(m.troubleBegan) < drainGrace
 }
 
 // obstacleToMove is obstacleTo for what lies in the session itself.

@@ -28,6 +28,7 @@ type mover struct {
 	cluster  move.Cluster[*Session]
 	key      string
 	searches *rate.Limiter // counts the claims that are sent for sessions of which nothing is known
+	endings  *rate.Limiter // counts the requests to end such sessions, which must get through when searches do not
 	results  *prometheus.CounterVec
 
 	hasReleased atomic.Bool  // a session of this comet may be elsewhere
@@ -40,13 +41,18 @@ type mover struct {
 	departures map[string]*sessionMove // also for a while after their end, to say where the session has gone
 	arrivals   map[string]*arrival
 	departed   map[movewire.Reason]int64
+	// troubleBegan and troubleSeen are when the links were first and last found to be in the way; see isLinkTroubleRecent.
+	troubleBegan, troubleSeen time.Time
 }
 
-// EnableMoves lets sessions move between this comet and others. A *node.Node calls it if its configuration says so, after
-// [Server.SetCloud] and before the first request.
-func (s *Server) EnableMoves(cluster move.Cluster[*Session]) move.Comet[*Session] {
+// enableMoves lets sessions move between this comet and others, unless cluster is nil.
+func (s *Server) enableMoves(cluster move.Cluster[*Session]) {
+	if cluster == nil {
+		return
+	}
 	s.mover = &mover{
-		srv: s, cluster: cluster, key: cluster.Key(), searches: rate.NewLimiter(searchRate, searchRate),
+		srv: s, cluster: cluster, key: cluster.Key(),
+		searches: rate.NewLimiter(searchRate, searchRate), endings: rate.NewLimiter(searchRate, searchRate),
 		departures: map[string]*sessionMove{}, arrivals: map[string]*arrival{}, departed: map[movewire.Reason]int64{},
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "comet", Name: "moves_total",
@@ -56,7 +62,7 @@ func (s *Server) EnableMoves(cluster move.Cluster[*Session]) move.Comet[*Session
 	s.mover.results.WithLabelValues(directionOut, string(movewire.Continued))
 	s.mover.results.WithLabelValues(directionIn, string(movewire.Continued))
 	s.stats.optional = append(s.stats.optional, s.mover.results)
-	return s.mover
+	cluster.SetComet(s.mover)
 }
 
 const directionOut, directionIn = "out", "in"
@@ -264,6 +270,13 @@ func (m *mover) endEverywhere(id string, why movewire.Reason) {
 	m.endByRequest(session, departure, arrival, why)
 	for _, peer := range m.peers() {
 		m.send(peer, &move.Message{Kind: move.End, Session: id, Reason: why})
+	}
+}
+
+// endUnknownSession is endEverywhere for a clientId that may be invented.
+func (m *mover) endUnknownSession(id string) {
+	if m.endings.AllowN(time.Now(), len(m.peers())) {
+		m.endEverywhere(id, movewire.Subscription)
 	}
 }
 

@@ -174,7 +174,7 @@ func (s *session) endForMove(offer *move.Offer) (*move.State, movewire.Reason) {
 		return nil, movewire.Ended
 	case hasNewExtension:
 		return nil, movewire.Unsupported
-	case s.subscriptions.len() != len(offer.Subscriptions): // none can have been added
+	case s.unsubscribed, s.subscriptions.len() != len(offer.Subscriptions): // none can have been added
 		return nil, movewire.Subscription
 	}
 	if offer.Store != nil {

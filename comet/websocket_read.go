@@ -186,7 +186,7 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 			session.handleReceipt(string(got.Payload))
 		}
 	case wsframe.OpClose:
-		if k.handleReleaseOrder(wsframe.ReasonOf(got.Payload)) || (wsframe.IsMoved(got.Payload) && k.handleMovedClose()) {
+		if wsframe.IsMoved(got.Payload) && k.handleMovedClose() {
 			return
 		}
 		code := wsframe.CodeOf(got.Payload)

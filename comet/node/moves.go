@@ -22,30 +22,41 @@ type linkedComet struct {
 
 // DeliverVia is called by the links in place of Deliver.
 func (c linkedComet) DeliverVia(origin, sender string, m *bayeux.Message) {
-	c.node.moves.DeliverVia(origin, sender, m)
+	c.node.moves.comet.DeliverVia(origin, sender, m)
+}
+
+// JoinMoves implements [move.Host].
+func (c nodeCloud) JoinMoves() move.Cluster[*comet.Session] {
+	if !c.node.cfg.movesSessions() {
+		return nil
+	}
+	c.node.moves = &moveCluster{node: c.node}
+	return c.node.moves
 }
 
 // addMoves comes after addLinks and addSeti.
 func (n *Node) addMoves() error {
-	if !n.cfg.movesSessions() {
+	m := n.moves
+	if m == nil {
 		return nil
 	}
-	parts := &moveCluster{node: n}
-	n.moves = n.server.EnableMoves(parts)
-	parts.announce, parts.betweenSends = n.seti.JoinMoves(n.moves.Takes)
+	m.announce, m.betweenSends = n.seti.JoinMoves(m.comet.Takes)
 	_, err := n.cloud.Register(oort.Component{
 		Channels:  []string{move.Channel},
-		OnMessage: func(from oort.Member, m *bayeux.Message) { n.moves.Receive(from.ID, m.Data) },
+		OnMessage: func(from oort.Member, message *bayeux.Message) { m.comet.Receive(from.ID, message.Data) },
 	})
 	return err
 }
 
 // moveCluster implements [move.Cluster] with the node's gossip, links and users.
 type moveCluster struct {
+	comet        move.Comet[*comet.Session]
 	node         *Node
 	announce     func(context.Context) bool
 	betweenSends func(func()) (wait func())
 }
+
+func (c *moveCluster) SetComet(moves move.Comet[*comet.Session]) { c.comet = moves }
 
 func (c *moveCluster) ID() string  { return c.node.cloud.ID() }
 func (c *moveCluster) Key() string { return c.node.cfg.Cluster.MoveKey }

@@ -25,7 +25,6 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/api"
-	"github.com/halleycomet/halley/comet/internal/move"
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/perimeter"
@@ -39,11 +38,11 @@ type Node struct {
 	members    *cluster.Cluster // nil without gossip
 	cloud      *oort.Cloud      // nil outside a cloud
 	seti       *seti.Seti
-	moves      move.Comet[*comet.Session] // nil unless sessions move
-	presence   *presence.Presence         // nil without channels
-	api        *api.API                   // nil without a token
-	cloudTasks []task                     // stopped when the clients have been moved away
-	tasks      []task                     // stopped after those, with the server
+	moves      *moveCluster       // nil unless sessions move
+	presence   *presence.Presence // nil without channels
+	api        *api.API           // nil without a token
+	cloudTasks []task             // stopped when the clients have been moved away
+	tasks      []task             // stopped after those, with the server
 	collectors []prometheus.Collector
 
 	ran, leaving atomic.Bool
@@ -200,22 +199,24 @@ func (n *Node) addLinks() error {
 	if err != nil {
 		return err
 	}
-	if len(cfg.Static) > 0 && n.cfg.Access.RulesFile == "" {
-		n.server.SetCloud(cloudWithoutRules{n.cloud})
-	} else {
-		n.server.SetCloud(n.cloud)
-	}
+	n.server.SetCloud(nodeCloud{n.cloud, n})
 	n.cloudTasks = append(n.cloudTasks, task{"oort", n.cloud.Run})
 	n.collectors = append(n.collectors, n.cloud.Collector(), unchecked{tlsfiles.FilesCollector(trusted.Files())})
 	return nil
 }
 
-// cloudWithoutRules is the cloud of a node that has static links and no rules file. Such links usually lead to CometD's
-// servers, whose security policy does not apply here, so the server warns.
-type cloudWithoutRules struct{ *oort.Cloud }
+// nodeCloud is the cloud as the server sees it, with what only the node knows.
+type nodeCloud struct {
+	*oort.Cloud
+	node *Node
+}
 
-// LacksRules reports true unless the program has set a policy of its own.
-func (cloudWithoutRules) LacksRules(policy comet.SecurityPolicy) bool {
+// LacksRules reports whether the node has static links, no rules file, and no policy of the program's own. Such links usually
+// lead to CometD's servers, whose security policy does not apply here, so the server warns.
+func (c nodeCloud) LacksRules(policy comet.SecurityPolicy) bool {
+	if cfg := &c.node.cfg; len(cfg.Links.Static) == 0 || cfg.Access.RulesFile != "" {
+		return false
+	}
 	_, onlyChecksLogins := policy.(userPolicy)
 	return policy == nil || onlyChecksLogins
 }

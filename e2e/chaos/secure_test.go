@@ -56,22 +56,22 @@ func TestFaultsOverTLS(t *testing.T) {
 			all := everybody(t, hosts, url)
 			hear(t, all, "at the beginning", 1)
 
-			// Their comet is drained, so that each moves to one of the others, and takes part again.
+			// Their comet is drained, so that each continues its session at one of the others, and takes part again.
 			second, third := comet("comet-2"), comet("comet-3")
 			front.Takes(second.Name)
 			front.Takes(third.Name)
 			audit := begin(t, url, "--ca-file", authority.File, "--duration", "10m")
 			audit.entered(t)
 			drain(t, front, "drain", first.Name)
-			hear(t, all, "after the drain", 2)
+			hear(t, all, "after the drain", 1)
 			drain(t, front, "undrain", first.Name)
 			front.Takes(first.Name)
 
 			// Each is with one of these two.
 			second.Kill()
-			hear(t, all, "after one comet was killed", 2)
+			hear(t, all, "after one comet was killed", 1)
 			third.Kill()
-			hear(t, all, "after another was killed", 3)
+			hear(t, all, "after another was killed", 2)
 
 			before := shaken(all)
 			old := front
@@ -79,7 +79,7 @@ func TestFaultsOverTLS(t *testing.T) {
 			if status := old.Wait(proc.Patience); status != 0 {
 				t.Errorf("the balancer ended with status %d", status)
 			}
-			hear(t, all, "after the restart", 3)
+			hear(t, all, "after the restart", 2)
 			if after := shaken(all); after != before {
 				t.Errorf("the restart of the balancer made %d new sessions", after-before)
 			}

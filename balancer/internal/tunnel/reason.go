@@ -54,13 +54,10 @@ func (r CloseReason) closeCode() wsframe.Code {
 	return wsframe.Restart
 }
 
-// cometCloseFrame returns the close frame for the comet. Unless a draining comet can release the session, the client does
-// not come back to it, even if its WebSocket is closed. So the comet is asked for what is queued.
-func (r CloseReason) cometCloseFrame(releaseOrder string) []byte {
-	switch {
-	case releaseOrder != "":
-		return wsframe.Masked(wsframe.Message{Op: wsframe.OpClose, Payload: wsframe.ClosePayload(wsframe.GoingAway, releaseOrder)})
-	case r == Draining:
+// cometCloseFrame returns the close frame for the comet. The client of a draining comet does not come back to its
+// session, even if its WebSocket is closed, so the comet is asked for what is queued.
+func (r CloseReason) cometCloseFrame() []byte {
+	if r == Draining {
 		return wsframe.MaskedMoved()
 	}
 	return wsframe.MaskedClose(wsframe.GoingAway)

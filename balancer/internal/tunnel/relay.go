@@ -199,6 +199,10 @@ func (r *relay) forward(d *stream, p []byte) bool {
 		return r.finalSent || r.refuseLateMessages(p)
 	case d == &r.up:
 		return r.cometUnwritable || r.forwardToComet(p)
+	case r.finalSent && r.mustDenyDelivery(!r.cometFrames.Closed()):
+		r.driver.close(cometSide, true)
+		r.closeComet()
+		return r.closeIfBothEnded()
 	case r.finalSent:
 		return true
 	case r.late != nil || r.mover != nil:

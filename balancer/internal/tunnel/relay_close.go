@@ -55,13 +55,13 @@ func (r *relay) sendCloseToComet() {
 	if why == Draining {
 		order = r.owner.ReleaseOrder()
 	}
-	r.hasPinged = order != "" && r.mover == nil
+	r.hasPinged = order != ""
 	var bye []byte
 	if r.hasPinged {
 		bye = wsframe.Masked(wsframe.Message{Op: wsframe.OpPing, Payload: []byte(order)})
 	} else {
 		r.late = new(newLateMessages(r.owner))
-		bye = why.cometCloseFrame(order)
+		bye = why.cometCloseFrame()
 	}
 	r.setAnswerTimeout()
 	r.in -= int64(len(bye))
@@ -156,9 +156,15 @@ func (r *relay) endClientStream() bool {
 
 // closeComet closes the comet's side, and drops what it has not accepted.
 func (r *relay) closeComet() {
-	r.driver.close(cometSide, r.closeReason().isCometLost())
+	r.driver.close(cometSide, r.closeReason().isCometLost() || r.mustDenyDelivery(r.down.backlog != nil))
 	r.cometUnwritable, r.down.atEOF = true, true
 	r.up.dropBacklog()
+}
+
+// mustDenyDelivery reports whether the comet's connection has to be reset. A comet that moves sessions takes an orderly close
+// as proof that all its messages were passed on.
+func (r *relay) mustDenyDelivery(hasUndelivered bool) bool {
+	return hasUndelivered && r.owner.ReleaseOrder() != ""
 }
 
 // halfCloseClient half-closes the client's connection and waits for the client to close.
@@ -194,7 +200,7 @@ func (r *relay) closeBoth() {
 	}
 	r.finished = true
 	r.driver.close(clientSide, false)
-	r.driver.close(cometSide, false)
+	r.driver.close(cometSide, r.mustDenyDelivery(r.down.backlog != nil))
 	r.down.dropBacklog()
 	r.up.dropBacklog()
 	r.driver.stop()

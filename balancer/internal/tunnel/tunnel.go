@@ -87,8 +87,8 @@ func (t *Tunnel) closeReason() CloseReason { return CloseReason(t.reason.Load())
 // the comet's frames, as soon as nothing is left to forward. Messages that the client sends meanwhile
 // are refused (see lateMessages).
 //
-// A draining comet gets the owner's ReleaseOrder in that close frame. Without a mover it gets it in a ping instead, and
-// closes the WebSocket itself, because it must see all that the client sends until then.
+// If the owner has a ReleaseOrder, a draining comet gets that in a ping instead, and closes the WebSocket itself. It must see
+// all that the client sends until then.
 func (t *Tunnel) CloseGracefully(why CloseReason) {
 	if t.graceful.CompareAndSwap(uint32(None), uint32(why)) && t.closeReason() == None && t.started.Load() {
 		t.driver.wake()

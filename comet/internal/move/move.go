@@ -15,8 +15,17 @@ import (
 // Channel is observed by each comet that takes part in moves.
 const Channel = "/oort/halley/moves"
 
-// Cluster is what a comet needs of its node. S is the comet's type of session. Comets are named by their Oort IDs.
+// Host is a comet's Cloud that may let sessions move.
+type Host[S any] interface {
+	// JoinMoves is called once, before the first request. It returns nil if sessions are not to move.
+	JoinMoves() Cluster[S]
+}
+
+// Cluster is what a comet needs of its node. S is the comet's type of session.
+// Comets are named by their Oort IDs.
 type Cluster[S any] interface {
+	// SetComet is called once, before the first request.
+	SetComet(Comet[S])
 	// ID returns this comet's Oort ID, and Key its key in the gossip.
 	ID() string
 	Key() string

@@ -19,10 +19,11 @@
 //	KEY release ID   stop serving the session, so that another comet can take it
 //	KEY claim ID     take over this session, which a comet has released; that comet itself takes it back
 //	KEY find ID      the same, but nothing shows that the session exists, so the comet may limit its effort
+//	KEY end ID       end this session wherever it is, because its subscribe was refused
 //	KEY report       say what has become of the sessions that were to leave
 //
-// On a WebSocket, the order to release its session is a close frame with the code 1001, or on an opaque one a ping. Its
-// text is that of [ReleaseText].
+// On a WebSocket, the order to release its session is a ping with the text of [ReleaseText]. The comet then closes the
+// WebSocket. The balancer resets that connection if it cannot pass everything on, which makes the move fail.
 package movewire
 
 import (
@@ -55,11 +56,14 @@ const (
 	Release Verb = "release"
 	Claim   Verb = "claim"
 	Find    Verb = "find"
+	End     Verb = "end"
 	Report  Verb = "report"
 )
 
 // IsOrder reports whether the verb is that of a request which the balancer makes itself.
-func (v Verb) IsOrder() bool { return v == Release || v == Claim || v == Find || v == Report }
+func (v Verb) IsOrder() bool {
+	return v == Release || v == Claim || v == Find || v == End || v == Report
+}
 
 // Request is the value of the header in a request.
 type Request struct {
@@ -82,7 +86,7 @@ func ParseArguments(text string) (verb Verb, clientID string) {
 	switch verb := Verb(word); verb {
 	case Opaque, Report:
 		return verb, ""
-	case Session, Release, Claim, Find:
+	case Session, Release, Claim, Find, End:
 		if isClientID {
 			return verb, clientID
 		}

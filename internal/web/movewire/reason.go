@@ -52,3 +52,6 @@ func (r Reason) OrEnded() Reason {
 	}
 	return r
 }
+
+// IsInDoubt reports whether a search that has failed for this reason may have missed a session that lives on.
+func (r Reason) IsInDoubt() bool { return r == NoComet || r == Overload || r == Link }

@@ -1,0 +1,108 @@
+//go:build e2e
+
+package moves
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// The balancer keeps a WebSocket open through a move only on real sockets. These clients have a request in transit at
+// every moment, so each move meets one.
+func TestRequestsInTransitDuringMoves(t *testing.T) {
+	const clients, drains = 6, 4
+	s := openScene(&scene{T: t, movesSessions: true}, 2, "--slow-start", "0s")
+	witness := s.listenInGo(client.WebSocket)
+	ctx, stop := context.WithCancel(t.Context())
+	var busy sync.WaitGroup
+	accepted := make([][]int, clients)
+	for i := range clients {
+		publisher, subscriber := s.connectInGo(), s.connectInGo()
+		busy.Go(func() {
+			for n := 1; ctx.Err() == nil; n++ {
+				if publisher.Publish(t.Context(), news, bayeux.RawJSON(said{By: fmt.Sprint(i), N: n}.String())) == nil {
+					accepted[i] = append(accepted[i], n)
+				}
+				time.Sleep(time.Millisecond)
+			}
+			if n := publisher.Stats().Handshakes; n != 1 {
+				t.Errorf("a publisher has begun %d sessions", n)
+			}
+		})
+		busy.Go(func() { s.changeSubscriptions(ctx, subscriber) })
+	}
+	for i := range drains {
+		name := s.comets[i%2].Name
+		s.runCommand("drain", "--wait", name)
+		s.runCommand("undrain", name)
+		s.covered()
+	}
+	stop()
+	busy.Wait()
+
+	for i, want := range accepted {
+		var got []int
+		proc.Until(t, proc.Patience, "the witness has the last message", func() error {
+			got = nil
+			for _, m := range witness.heard() {
+				if m.By == fmt.Sprint(i) {
+					got = append(got, m.N)
+				}
+			}
+			if !slices.Contains(got, want[len(want)-1]) {
+				return fmt.Errorf("it has %d of %d", len(got), len(want))
+			}
+			return nil
+		})
+		isStrictlyRising := slices.IsSorted(got) && len(slices.Compact(slices.Clone(got))) == len(got)
+		isMissed := func(n int) bool { _, found := slices.BinarySearch(got, n); return !found }
+		if !isStrictlyRising || slices.ContainsFunc(want, isMissed) {
+			t.Errorf("of the %d messages that publisher %d was told of, the witness got %d; in order and once: %t", len(want), i, len(got), isStrictlyRising)
+		}
+	}
+}
+
+// changeSubscriptions subscribes and unsubscribes until ctx ends. A change that fails must cost the session, because
+// CometD's and Faye's clients would not repeat it otherwise.
+func (s *scene) changeSubscriptions(ctx context.Context, c *client.Client) {
+	for isOn := false; ctx.Err() == nil; isOn = !isOn {
+		id, change := c.ClientID(), c.Subscribe
+		if isOn {
+			change = c.Unsubscribe
+		}
+		err := change(s.Context(), "/quiet")
+		for deadline := time.Now().Add(proc.Patience); err != nil && id != "" && c.ClientID() == id; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				s.Errorf("the session goes on, although a change of its subscriptions has failed: %v", err)
+				return
+			}
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// connectInGo starts a client on a WebSocket, and waits for its session.
+func (s *scene) connectInGo() *client.Client {
+	s.Helper()
+	var isConnected atomic.Bool
+	cfg := client.DefaultConfig(s.front.URL())
+	cfg.Transports = []client.Transport{client.WebSocket}
+	cfg.OnConnect = func() { isConnected.Store(true) }
+	c, err := client.New(cfg)
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.others.Go(func() { _ = c.Run(s.Context()) }) // an early end makes its requests fail
+	testenv.Until(s.T, proc.Patience, "the Go client is connected", isConnected.Load)
+	return c
+}
