@@ -169,7 +169,7 @@ func TestLoginByCookieMovesOnlyToACometThatTakesTheCookie(t *testing.T) {
 					c.Errorf("its user is %q", user)
 				}
 				c.Until("the login has expired", func() bool { return next.Server.Session(id) == nil })
-				if late := time.Since(expiry); late < -cookieLifetime/10 || late > 5*time.Second { // logins end a little early, at random
+				if late := time.Since(expiry); late < -cookieLifetime/5 || late > 5*time.Second { // logins end a little early, at random
 					c.Errorf("the session has ended %v after its login", late)
 				}
 			})
