@@ -72,6 +72,17 @@ func TestDrainsShowDenialsAndUploads(t *testing.T) {
 	}
 }
 
+func TestDrainSaysWhatBecameOfTheSessions(t *testing.T) {
+	t.Parallel()
+	sessions := &balancer.MoveResults{Continued: 7, Handshakes: map[string]int64{"login": 2, "client_absent": 1}}
+	c := balancer.CometStatus{Name: "a", State: "draining", Drain: &balancer.DrainStatus{Sessions: sessions}}
+	const want = "sessions continued: 7, had to handshake: 3 " +
+		"(1 because the client did not come back in time; 2 because the new comet did not accept the login)"
+	if line := formatProgress(balancer.ProgressOfDrain([]balancer.CometStatus{c}, "a")); !strings.Contains(line, want) {
+		t.Errorf("got %q, want it to have %q", line, want)
+	}
+}
+
 func TestStatusShowsWarnings(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // Whatever went wrong has a sentence.
@@ -153,6 +154,31 @@ func TestHintWhenAFaultAffectedNoClient(t *testing.T) {
 				t.Errorf("%d such faults: %d hints, want %d\n%s", quiet, n, want, text)
 			}
 		}
+	}
+}
+
+// A fault that only moved sessions has tested something, although no client was affected.
+func TestSentencesOfMoves(t *testing.T) {
+	r := sample()
+	r.Faults = []Fault{
+		{At: 10, What: "stop one", Outcome: Outcome{Moved: 12}},
+		{At: 20, What: "stop another", Outcome: Outcome{Hit: 2, NotMoved: map[movewire.Reason]int{movewire.Login: 2}}},
+	}
+	var b strings.Builder
+	if err := r.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(strings.Fields(b.String()), " ")
+	for _, want := range []string{
+		"12 sessions continued on another comet, without a handshake.",
+		"2 clients had to handshake because the new comet did not accept the login.",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing from\n%s", want, &b)
+		}
+	}
+	if strings.Contains(text, "may have tested nothing") {
+		t.Errorf("the moves do not count as an effect:\n%s", &b)
 	}
 }
 

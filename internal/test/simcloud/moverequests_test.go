@@ -206,3 +206,28 @@ func TestClientThatStaysAwayLosesItsSession(t *testing.T) {
 		}
 	})
 }
+
+func TestInventedClientIDsDoNotKeepSessionsFromMoving(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s := newMoveScene(c, 3)
+		clients := s.addClients(6)
+		stopped := clients[0].Comet()
+		var flood sync.WaitGroup
+		for i := range 200 {
+			flood.Go(func() {
+				k := newBareClient(c)
+				k.id = fmt.Sprintf("%s%022d", stopped.Server.Tag(), i)
+				for range 5 {
+					if _, failure := k.poll(&c.Balancers[0].Process); failure != string(bayeux.ErrorSessionUnknown) {
+						c.Errorf("an invented session's connect has the error %q", failure)
+					}
+				}
+			})
+		}
+		stopped.Stop()
+		flood.Wait()
+		s.finish(clients...)
+		s.expectContinued(clients...)
+	})
+}

@@ -32,10 +32,10 @@ type seen struct {
 		Last   float64 `json:"last_ms"`
 		Silent float64 `json:"silent_ms"`
 		Kinds  []struct {
-			Transport                          string
-			Clients, Hit, Away, Missed, Caught int
-			Median                             float64 `json:"median_ms"`
-			Worst                              float64 `json:"worst_ms"`
+			Transport                                 string
+			Clients, Hit, Moved, Away, Missed, Caught int
+			Median                                    float64 `json:"median_ms"`
+			Worst                                     float64 `json:"worst_ms"`
 		}
 	}
 }
@@ -66,6 +66,36 @@ func (r *running) press(path string, want int) {
 	if status, _, body := r.ask(http.MethodPost, "/demo/"+path, nil); status != want {
 		r.t.Errorf("%s: %d %s, want %d", path, status, body, want)
 	}
+}
+
+func TestDrainMissesNothingWithoutCatchingUp(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		testenv.Network(t).SetLatency(20 * time.Millisecond) // A client that handshook again would miss a number.
+		r := start(t, 3)
+		r.until("three are healthy", healthy(3))
+		r.press("resume/off", http.StatusNoContent)
+		r.press("clients?more=12", http.StatusNoContent)
+		haveAllHeard := func(s *seen) bool {
+			return len(s.Clients) == 12 && !slices.ContainsFunc(s.Clients, func(c guest) bool { return c.Comet == "" || c.Got == 0 })
+		}
+		before := r.sees("the clients hear the numbers", haveAllHeard)
+		drained := before.Clients[0].Comet
+		isThere := func(c guest) bool { return c.Comet == drained }
+		r.press("comets/"+drained+"/drain", http.StatusNoContent)
+		r.sees("they have left", func(s *seen) bool { return haveAllHeard(s) && !slices.ContainsFunc(s.Clients, isThere) })
+		time.Sleep(time.Second)
+		moved := 0
+		for _, k := range r.sees("the report", func(*seen) bool { return true }).Fault.Kinds {
+			moved += k.Moved + k.Hit // Without the event loops, a WebSocket is closed for its move.
+			if k.Moved+k.Hit == 0 || k.Missed > 0 || k.Caught > 0 {
+				t.Errorf("got %+v, want moves, and nothing missed or caught up", k)
+			}
+		}
+		if stayed := slices.DeleteFunc(slices.Clone(before.Clients), isThere); moved != len(before.Clients)-len(stayed) {
+			t.Errorf("%d sessions have moved, but the comet had %d", moved, len(before.Clients)-len(stayed))
+		}
+	})
 }
 
 // Clients come at a click, hear the numbers, and are soon at another comet when theirs is killed or drained. They

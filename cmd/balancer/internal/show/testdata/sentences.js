@@ -25,6 +25,7 @@ module.exports = ({ time, many, inAList, calm, ofTab, ofDown, ofFault, newsFor, 
   is(ofKind(undefined, 0).text, 'No clients yet. Add some.');
   is(says(15, 0, 0), '0 missed: 15 clients, and none had to move.');
   is(says(1, 0, 0), '0 missed: 1 client, and it did not have to move.');
+  is(ofKind({ clients: 15, hit: 0, away: 0, moved: 5, missed: 0 }, 0), { missed: '0 missed', text: '5 of 15 clients moved and kept their sessions.' });
   is(says(15, 0, 0, 0, 15), '…: 15 clients, and no comet for them yet.');
   is(says(15, 1, 0, 1), '1 missed: 1 of 15 clients had to move. It was back after 30 ms.');
   is(says(15, 6, 0, 2), '2 missed: 6 of 15 clients had to move. Half of them were back within 20 ms, the last after 30 ms.');
@@ -63,6 +64,12 @@ module.exports = ({ time, many, inAList, calm, ofTab, ofDown, ofFault, newsFor, 
 
   const a = { name: 'a', label: 'comet-a' }, b = { name: 'b', label: 'comet-b' }, first = 7 * 2 ** 20;
   const hears = (account, comet, ...numbers) => numbers.forEach((n) => account.hear(n, comet));
+  const kept = new Account();
+  kept.follow(first);
+  hears(kept, a, first + 1);
+  hears(kept, b, first + 2);
+  is(kept.says(), { missed: '0 missed', text: 'This tab moved from comet-a to comet-b, kept its session and missed 0 messages.' });
+
   const tab = new Account();
   is(tab.says(), undefined);
   hears(tab, a, first + 1); // before the page knows which numbers are the balancer's
