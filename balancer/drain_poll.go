@@ -136,7 +136,9 @@ func (rq *request) undoRewrite() {
 		*rq.connectMessage() = o.connect
 		rq.out.Body, rq.head.Body, rq.head.Target, rq.out.Wait = o.body, o.length, o.target, o.wait
 	}
-	rq.head.Uncompressed = false
+	if !rq.Upgrade { // a WebSocket must keep the extensions that it has
+		rq.head.Uncompressed = false
+	}
 }
 
 // hasOnlyConnects reports whether every message in the request is a /meta/connect.

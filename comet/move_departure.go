@@ -29,11 +29,12 @@ const (
 // departure is what the goroutine of a move at the old comet works with.
 type departure struct {
 	*sessionMove
-	mover   *mover
-	session *session
-	sock    *socket   // the session's at the release, or nil
-	seen    time.Time // when the client was last known to be there
-	settled func()    // called when the move no longer costs work, or waits for a client that is slow to come
+	mover    *mover
+	session  *session
+	sock     *socket   // the session's at the release, or nil
+	seen     time.Time // when the client was last known to be there
+	isInStep bool      // see session.isInStep; as it was before sock was closed
+	settled  func()    // called when the move no longer costs work, or waits for a client that is slow to come
 }
 
 // release stops serving a session, and begins its move. It returns false if the session stays, in which case nothing has
@@ -205,6 +206,7 @@ func (d *departure) finishServing(ctx context.Context) movewire.Reason {
 	if d.sock == nil {
 		return ""
 	}
+	d.isInStep = d.session.isInStep()
 	d.sock.close(wsframe.Restart, string(movewire.Released))
 	if why := d.await(ctx, nil, d.sock.hasEnded); why != "" {
 		return replaceTimeout(why, movewire.Connection)
@@ -212,7 +214,7 @@ func (d *departure) finishServing(ctx context.Context) movewire.Reason {
 	if !d.sock.hasClosedInOrder() {
 		return movewire.Connection // what was written to it may be lost
 	}
-	d.session.noteWrittenAsArrived()
+	d.session.noteWrittenAsArrived(d.isInStep)
 	return ""
 }
 
@@ -231,12 +233,19 @@ func (s *session) isAtRest() bool {
 	return !hasExchanges && !s.hasCalls() && !s.hasAppends()
 }
 
-// noteWrittenAsArrived is for a session whose WebSocket has closed in order. The messages that a counting client has yet to
-// count need not travel. If it lacks one after all, it has to handshake, as after any eviction.
-func (s *session) noteWrittenAsArrived() {
+// isInStep reports whether the session's client counts its messages, and gets all that it has yet to count over its present WebSocket.
+func (s *session) isInStep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.isCountingClientLocked() {
+	return s.isCountingClientLocked() && s.sock != nil && s.mailbox.Flowing()
+}
+
+// noteWrittenAsArrived is for a session whose WebSocket has closed in order. The messages that a counting client has yet to
+// count need not travel. If it lacks one after all, it has to handshake, as after any eviction.
+func (s *session) noteWrittenAsArrived(isInStep bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if isInStep {
 		s.mailbox.Evict(0, 0)
 		s.mailboxChangedLocked()
 	}
@@ -343,6 +352,7 @@ func (d *departure) handOver(ctx context.Context, offer *move.Offer) movewire.Re
 	if why != "" {
 		return why
 	}
+	state.IsInStep = d.isInStep
 	m.srv.forgetSession(d.session, CauseMoved)
 	if why := m.sendWhole(ctx, d.sessionMove, d.partner, move.Handed, state); why != "" {
 		return why

@@ -243,6 +243,7 @@ func (s *session) restoreQueue(state *move.State, messages outgoingList) movewir
 	if s.mailbox.Continue(messages, state.Progress) != nil {
 		return movewire.Unsupported
 	}
+	s.arrivedInStep = state.IsInStep
 	if f := state.Follower; f != nil && s.srv.durable != nil {
 		s.follower = &follower{replied: f.Replied, broken: f.Broken, paused: f.Paused, stale: f.Stale}
 		isRevoked := func(c journal.SavedCursor) bool { return s.subscriptions.find(c.Name) == nil }

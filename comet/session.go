@@ -60,6 +60,7 @@ type session struct {
 	ackedInDrain   bool       // a counting client has acknowledged over its present socket since its drain began
 	viaBalancer    bool       // its last request came through a balancer that can follow a move
 	hasStayed      bool       // it was to move, and that has been counted as a failure
+	arrivedInStep  bool       // see move.State.IsInStep; until its first connect here
 	hasJustArrived bool       // no connect reply has told the client of its move yet
 	mailbox        mailbox.Mailbox[*outgoing, outgoingList]
 	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
@@ -177,6 +178,10 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 		s.sock.closeSuperseded()
 		s.leaveSocketLocked()
 	}
+	if s.arrivedInStep && a.sock != nil && a.sock.isKept {
+		s.mailbox.KeepFlowing() // the client may have sent this count before it had read all that the old comet wrote
+	}
+	s.arrivedInStep = false
 	if s.isCountingClientLocked() {
 		resumes := !s.mailbox.Flowing()
 		if resumes && a.received.given && s.mailbox.HasEvicted(a.received.number) {

@@ -29,6 +29,7 @@ func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener calle
 	k.request, k.forwarded = from, forwarded
 	k.viaBalancer = balancer.Key != ""
 	k.isOpaque = balancer.Verb == movewire.Opaque
+	k.isKept = balancer.Verb == movewire.Kept
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = conn.Write(wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"))

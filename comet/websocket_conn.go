@@ -48,6 +48,7 @@ type socket struct {
 	deflate     bool
 	viaBalancer bool           // it leads to a balancer that can follow a move
 	isOpaque    bool           // that balancer cannot take it to another comet
+	isKept      bool           // that balancer has brought it along with its session
 	caller      caller         // of the upgrade
 	request     *requestInfo   // of the upgrade; nil when no callback could ask for it
 	forwarded   *forwardedAddr // of the upgrade; nil without a proxy

@@ -52,8 +52,8 @@ var answers = []answer{
 	{name: "the comet is killed and another is there", why: "owner_down", cause: killed, within: 2 * time.Second, pages: true},
 	{name: "the comet is killed over TLS", why: "owner_down", cause: killed, within: 2 * time.Second, secure: true},
 	{name: "the comet is killed with requests under way", why: "comet_lost", cause: killedBusy, within: 2 * time.Second},
-	{name: "the comet leaves and another is there", cause: leaves, within: 2 * time.Second, pages: true},
-	{name: "the balancer drains the comet", cause: drained, within: 2 * time.Second},
+	{name: "the comet leaves and another is there", cause: leaves, within: 2 * time.Second, session: kept, pages: true},
+	{name: "the balancer drains the comet", cause: drained, within: 2 * time.Second, session: kept},
 
 	{name: "more handshakes than are admitted", why: "handshake_rate", cause: tooManyHandshakes, within: 15 * time.Second},
 	{name: "more handshakes than a network may send", cause: limited("handshake-rate-prefix: 1"), within: 8 * time.Second, session: either},

@@ -97,7 +97,7 @@ func TestStreamOutlivesTheBalancer(t *testing.T) {
 	}
 }
 
-// Clients are moved while a slow network still holds back their messages.
+// Sessions move while a slow network still holds back their messages, to a comet that would compress their WebSockets.
 func TestMovesLoseNoQueuedMessage(t *testing.T) {
 	t.Parallel()
 	for name, move := range map[string]func(*testing.T, *cloud.Balancer, *cloud.Comet){
@@ -135,6 +135,15 @@ func TestMovesLoseNoQueuedMessage(t *testing.T) {
 			testenv.Until(t, proc.Patience, "the clients have moved", func() bool { return int(second.Sessions()) >= wantMoved })
 			for _, l := range all {
 				l.awaitNumbers(t, s.last)
+			}
+			later := newStream(t, second.URL())
+			later.last = s.last
+			later.publish(1)
+			for _, l := range all {
+				l.awaitNumbers(t, later.last)
+				if sessions, _ := l.progress(); sessions != 1 {
+					t.Errorf("%s has had %d sessions", l.name, sessions)
+				}
 			}
 		})
 	}

@@ -25,6 +25,9 @@ func (b *Mailbox[M, L]) Progress() Progress {
 	return p
 }
 
+// KeepFlowing is for a receiver that has not lost its connection after all, so that nothing is resent. It is for ByCount.
+func (b *Mailbox[M, L]) KeepFlowing() { b.flow = flowing }
+
 // Continue makes b go on where another mailbox with the same rule has stopped. The messages of that one go before those of
 // b, none of which may have been released. After an error, nothing has changed.
 func (b *Mailbox[M, L]) Continue(messages L, p Progress) error {

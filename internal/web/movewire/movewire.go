@@ -9,6 +9,7 @@
 //
 //	KEY              any request
 //	KEY session ID   an upgrade for a WebSocket that is to continue this session
+//	KEY kept ID      the same, and the client has had this WebSocket since before the session's release
 //	KEY opaque       an upgrade for a WebSocket that the balancer can neither read nor take to another comet
 //
 // If the session is not there to be served, the comet processes nothing. It responds with status 421 and an [Absence] in
@@ -52,6 +53,7 @@ type Verb string
 const (
 	Serve   Verb = ""
 	Session Verb = "session"
+	Kept    Verb = "kept"
 	Opaque  Verb = "opaque"
 	Release Verb = "release"
 	Claim   Verb = "claim"
@@ -86,7 +88,7 @@ func ParseArguments(text string) (verb Verb, clientID string) {
 	switch verb := Verb(word); verb {
 	case Opaque, Report:
 		return verb, ""
-	case Session, Release, Claim, Find, End:
+	case Session, Kept, Release, Claim, Find, End:
 		if isClientID {
 			return verb, clientID
 		}
