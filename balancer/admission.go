@@ -1,16 +1,18 @@
 package balancer
 
 import (
+	"cmp"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/ratelimit"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Reasons for refusing a request because of a rate limit.
@@ -24,6 +26,10 @@ const (
 )
 
 const (
+	// defaultHandshakeRate applies unless [Config.HandshakeRate] is set.
+	defaultHandshakeRate = 500
+	// returnTime is how long the clients of a dead comet are expected back.
+	returnTime = time.Minute
 	// maxRateLimitKeys is how many networks, and how many addresses, are remembered. Each takes
 	// about 100 bytes.
 	maxRateLimitKeys = 100_000
@@ -43,9 +49,11 @@ type admission struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	handshakes ratelimit.Limiter
-	networks   ratelimit.Keyed[netip.Prefix]
-	ips        ratelimit.Keyed[netip.Addr]
+	handshakes  ratelimit.Limiter
+	returning   int64 // clients that have lost their comet, and are admitted beyond the default rate
+	returnUntil int64
+	networks    ratelimit.Keyed[netip.Prefix]
+	ips         ratelimit.Keyed[netip.Addr]
 }
 
 func newAdmission(clock func() time.Time) *admission {
@@ -58,10 +66,40 @@ func newAdmission(clock func() time.Time) *admission {
 // now reads the monotonic clock.
 func (a *admission) now() int64 { return int64(a.clock().Sub(a.epoch)) }
 
-// reserveHandshake reserves a turn for a handshake and returns how long to wait for it. If the wait would exceed
-// maxDelay, it returns the reason for refusing instead. accepting is the number of comets that accept new
-// sessions.
-func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int, maxDelay time.Duration) (after time.Duration, why Reason) {
+func (c *Config) handshakeRate() int { return cmp.Or(c.HandshakeRate, defaultHandshakeRate) }
+
+// expectReturns allows for the handshakes of n clients that have lost their sessions.
+func (a *admission) expectReturns(n int64) {
+	if n == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.now()
+	if now >= a.returnUntil {
+		a.returning = 0
+	}
+	a.returning += n
+	a.returnUntil = now + int64(returnTime)
+}
+
+// undoReturn is for a returning client that was refused after all, and so comes again.
+func (a *admission) undoReturn() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.returning++
+}
+
+// handshakeTurn is the result of reserveHandshake.
+type handshakeTurn struct {
+	after    time.Duration // how long to wait for it
+	isReturn bool          // it is one of those for lost sessions, which no rate applies to
+	refusal  Reason        // empty if there is a turn
+}
+
+// reserveHandshake reserves a turn for a handshake, unless the wait for it would exceed maxDelay. accepting is the number of
+// comets that accept new sessions.
+func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int, maxDelay time.Duration) handshakeTurn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.now()
@@ -69,23 +107,27 @@ func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int,
 	if rate := conf.HandshakeRatePrefix; rate > 0 {
 		after, ok := a.networks.Reserve(conf.networkKey(ip), now, time.Second/time.Duration(rate), time.Second, maxDelay)
 		if !ok {
-			return 0, ReasonHandshakePrefix
+			return handshakeTurn{refusal: ReasonHandshakePrefix}
 		}
 		wait = after
 	}
-	rate := time.Duration(conf.HandshakeRate * max(1, accepting))
+	if conf.HandshakeRate == 0 && a.returning > 0 && now < a.returnUntil {
+		a.returning--
+		return handshakeTurn{after: wait, isReturn: true}
+	}
+	rate := time.Duration(conf.handshakeRate() * max(1, accepting))
 	after, ok := a.handshakes.Reserve(now, time.Second/rate, conf.HandshakeBurst, maxDelay)
 	if !ok {
-		return 0, ReasonHandshakeRate
+		return handshakeTurn{refusal: ReasonHandshakeRate}
 	}
-	return max(after, wait), ""
+	return handshakeTurn{after: max(after, wait)}
 }
 
 // reserveMove is like reserveHandshake, for the rate of a single comet.
 func (a *admission) reserveMove(conf *Config, to *backend, maxDelay time.Duration) (after time.Duration, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return to.moveLimiter.Reserve(a.now(), time.Second/time.Duration(conf.HandshakeRate), conf.HandshakeBurst, maxDelay)
+	return to.moveLimiter.Reserve(a.now(), time.Second/time.Duration(conf.handshakeRate()), conf.HandshakeBurst, maxDelay)
 }
 
 // reserveRequest returns how long a request from ip must wait. If that exceeds maxDelay, ok is false and after
@@ -163,8 +205,7 @@ func (c *Config) addressKey(ip netip.Addr) netip.Addr {
 // admitNewSession makes a request that begins a session wait for its turn. The request is not admitted if its turn
 // does not come in time or the wait is interrupted.
 func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
-	mayBeginSession := rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
-	if rq.wait.admitted || !mayBeginSession {
+	if rq.wait.admitted || !rq.beginsSession() {
 		return "", true
 	}
 	rq.wait.awaitsTurn = true
@@ -176,19 +217,20 @@ func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
 		if accepting == 0 {
 			return "", true // admitNewSession is called again once there is a comet
 		}
-		after, why := b.admission.reserveHandshake(&rq.conf.Config, rq.IP, accepting, time.Until(last))
-		if why == "" {
+		turn := b.admission.reserveHandshake(&rq.conf.Config, rq.IP, accepting, time.Until(last))
+		if turn.refusal == "" {
 			rq.wait.admitted = true
-			b.waitOrPark(rq, time.Now().Add(after), nil)
+			rq.wait.isReturn = turn.isReturn
+			b.waitOrPark(rq, time.Now().Add(turn.after), nil)
 			return "", !rq.isParkedOrGone()
 		}
 		if b.waitOrPark(rq, last, seen) != waitFleetChanged { // retry if the fleet changes: more comets allow a higher rate
-			return why, b.isStopping() && !rq.isParkedOrGone() // if refused, it would join the herd at the next balancer
+			return turn.refusal, b.isStopping() && !rq.isParkedOrGone() // if refused, it would join the herd at the next balancer
 		}
 	}
 }
 
-// admitMovedSocket makes a WebSocket that has lost its comet wait for its turn at the next one. The limit of
+// admitMovedSocket applies a rate that the operator has set to the next comet of a WebSocket. The limit of
 // admitNewSession is not enough: WebSockets move before the fleet knows that their comet is dead, and its share would
 // go to the others. It returns again if the fleet may have changed since seen.
 func (b *Balancer) admitMovedSocket(rq *request, d fleet.Decision, seen *fleet.Snapshot) (again, admitted bool) {

@@ -15,12 +15,13 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/ratelimit"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/valyala/fasthttp"
 )
 
 const handshakeMessage = `[{"id":"1","channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`
@@ -223,12 +224,11 @@ func TestAdmissionOfNineThousandClients(t *testing.T) {
 				ip := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
 				for {
 					maxDelay := conf.HandshakeWait + conf.Limits.RetryMin + rand.N(conf.Limits.RetryMax-conf.Limits.RetryMin)
-					after, why := a.reserveHandshake(&conf, ip, accepting, maxDelay)
-					if why == "" {
-						if after > maxDelay {
-							t.Errorf("waits for %v", after)
+					if turn := a.reserveHandshake(&conf, ip, accepting, maxDelay); turn.refusal == "" {
+						if turn.after > maxDelay {
+							t.Errorf("waits for %v", turn.after)
 						}
-						time.Sleep(after)
+						time.Sleep(turn.after)
 						mu.Lock()
 						in = append(in, time.Since(began))
 						mu.Unlock()
@@ -272,7 +272,7 @@ func TestHandshakeRateOfANetwork(t *testing.T) {
 		conf.HandshakeRatePrefix, conf.Routing.IPPrefix4 = 10, 24
 		a := newAdmission(time.Now)
 		in := func(ip string) bool {
-			_, why := a.reserveHandshake(&conf, netip.MustParseAddr(ip), 1, 0)
+			why := a.reserveHandshake(&conf, netip.MustParseAddr(ip), 1, 0).refusal
 			if why != "" && why != ReasonHandshakePrefix {
 				t.Fatal(why)
 			}
@@ -287,8 +287,8 @@ func TestHandshakeRateOfANetwork(t *testing.T) {
 		if n != 11 { // a second's worth at once, and the one that is due
 			t.Errorf("%d of one network are let in", n)
 		}
-		if after, why := a.reserveHandshake(&conf, netip.MustParseAddr("10.1.1.100"), 1, time.Minute); after != time.Second/10 || why != "" {
-			t.Errorf("who has patience waits %v, refused for %q", after, why)
+		if turn := a.reserveHandshake(&conf, netip.MustParseAddr("10.1.1.100"), 1, time.Minute); turn != (handshakeTurn{after: time.Second / 10}) {
+			t.Errorf("who has patience gets %+v", turn)
 		}
 		if !in("10.1.2.1") || !in("2001:db8::1") {
 			t.Error("others pay for it")

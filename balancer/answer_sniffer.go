@@ -24,7 +24,7 @@ type sniffer struct {
 	table       *sticktable.Table // nil if the session's comet need not be learnt
 	comet       *fleet.Comet
 	notify      func(arrival.Event) // is told whether the handshake was accepted or denied
-	watched     *fleet.Handshake    // gets the result; may be nil
+	watched     *handshakeWatch     // gets the result; may be nil
 	result      fleet.HandshakeResult
 	session     string // the clientId, if the result is that it was accepted
 	jsonp       bool

@@ -134,8 +134,13 @@ func (b *Balancer) fleetConfig() fleet.Config {
 		Members:  b.drains.fleetMembers(), CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
 		Check: b.checkComet, FindLearnt: b.stickTable.Find, FindMoved: b.whereabouts.Find,
 		NewBackend: b.newBackend, Counts: func(name string) fleet.Counts { return b.metrics.forComet(name) }, Forget: b.metrics.forgetComet,
-		OnDown: b.handleCometDown, OnDrain: b.drains.enqueueComet, OnChange: func() { b.fast.resumeParked() },
+		OnDown: b.handleCometDown, OnDrain: b.drains.enqueueComet, OnChange: b.handleFleetChange,
 	}
+}
+
+func (b *Balancer) handleFleetChange() {
+	b.dismissMisplacedHandshakes()
+	b.fast.resumeParked()
 }
 
 func (b *Balancer) newServer() *fasthttp.Server {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/permit"
@@ -30,6 +31,9 @@ type backend struct {
 	probeCookies healthcheck.Jar // likewise
 
 	warnings warnings // has a lock of its own
+
+	handshakes concurrency.Limiter // has a lock of its own
+	clients    clientCount
 
 	moveLimiter ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
 
@@ -122,7 +126,7 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	return healthcheck.Run(ctx, to, by, dial)
 }
 
-// sweepIdleConns closes connections to comets that have been idle for too long, and forgets old moves.
+// sweepIdleConns closes connections to comets that have been idle for too long, counts their clients, and forgets old moves.
 func (b *Balancer) sweepIdleConns(ctx context.Context) {
 	// Tick often enough to notice when a reload shortens the limit.
 	every := func() time.Duration {
@@ -137,6 +141,9 @@ func (b *Balancer) sweepIdleConns(ctx context.Context) {
 		case now := <-tick.C:
 			for _, c := range b.fleet.Snapshot().Comets {
 				backendOf(c).pool.Sweep(now)
+				if c.IsAlive() {
+					backendOf(c).clients.record(c.Load.Busy.Load())
+				}
 			}
 			b.whereabouts.Sweep(now)
 			tick.Reset(every())

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/proxyheader"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -13,7 +15,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/clientip"
 	"github.com/halleycomet/halley/internal/web/origins"
-	"go.uber.org/zap"
 )
 
 // Config is the configuration of a [Balancer], for [New] and [Balancer.Reload]. Fields that need a restart say so. The
@@ -145,10 +146,10 @@ type Config struct {
 	// Outliers says when failed requests make a comet suspect, and how many comets may be out of use at a time.
 	Outliers Outliers
 
-	// HandshakeRate is how many handshakes per second a comet can take. The total limit is this rate times the number
-	// of comets that accept new sessions, and it counts both handshakes over HTTP and WebSocket upgrades. Those beyond
-	// it wait for up to [Admission.HandshakeWait]. The handshakes of a dead comet's clients are thus spread over time,
-	// at the rate that the other comets can take. Default 500.
+	// HandshakeRate limits the handshakes per second for each comet that accepts new sessions, counting both those over
+	// HTTP and WebSocket upgrades. Those beyond the total wait for up to [Admission.HandshakeWait]. Default 0: the limit is
+	// 500, and when a comet dies, as many more are admitted as it had clients. In any case, no comet gets more handshakes
+	// at once than it can take.
 	HandshakeRate int
 
 	// DrainTime is how long it may take to move the clients of a draining comet to others. Keep it
@@ -157,7 +158,7 @@ type Config struct {
 	DrainTime time.Duration
 
 	// DrainRate is how many clients per second to move off a draining comet, or more if DrainTime
-	// requires it. Fewer move while their new sessions are slow to begin. Default 0: HandshakeRate.
+	// requires it. Fewer move while their new sessions are slow to begin. Default 0: HandshakeRate, or 500.
 	DrainRate int
 
 	// RebalanceAfter makes the balancer call [Balancer.Rebalance] by itself, once the load has been uneven for this long
@@ -205,7 +206,6 @@ func DefaultConfig() Config {
 		Fall:            2,
 		Rise:            1,
 		Outliers:        DefaultOutliers(),
-		HandshakeRate:   500,
 		DrainTime:       time.Minute,
 		AccessLogFormat: AccessLogJSON,
 		StopTime:        5 * time.Second,
@@ -343,11 +343,13 @@ func (c *Config) Validate() error {
 	}{
 		{"fall", c.Fall},
 		{"rise", c.Rise},
-		{"handshake-rate", c.HandshakeRate},
 	} {
 		if n.value <= 0 {
 			errs.Addf(n.setting, "%d is not positive", n.value)
 		}
+	}
+	if c.HandshakeRate < 0 {
+		errs.Addf("handshake-rate", "%d is negative", c.HandshakeRate)
 	}
 	errs.Join(errors.Join(c.Discovery.validate(), c.Routing.validate(), c.Cookie.Validate(), c.Admission.validate(),
 		c.Outliers.validate(), c.Limits.validate(), c.TLS.validate(), c.CometTLS.validate()))

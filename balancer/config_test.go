@@ -26,7 +26,7 @@ func TestValidateNamesAll(t *testing.T) {
 	c.TrustedProxies = []string{"here"}
 	c.Origins = []string{"nowhere"}
 	c.CheckInterval, c.RecheckInterval, c.CheckTimeout = 0, -1, 0
-	c.Fall, c.Rise, c.HandshakeRate = 0, -1, 0
+	c.Fall, c.Rise, c.HandshakeRate = 0, -1, -1
 	c.Cookie = bayeux.Cookie{Name: "a b", Domain: "a;b", Path: "x", SameSite: "none", Partitioned: true}
 	err := c.Validate()
 	if err == nil {

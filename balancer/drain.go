@@ -275,7 +275,7 @@ func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 			if !dr.canAdviseHandshake(t) {
 				continue
 			}
-			if !dr.mayMoveAnother() || !dr.takeMoveToken() {
+			if !dr.mayMoveAnother(m.fleet.Snapshot()) || !dr.takeMoveToken() {
 				break
 			}
 			ownerOfTunnel(t).noteDeparture(dr)

@@ -13,11 +13,11 @@ import (
 )
 
 // This file decides when the next client of a drain or a rebalancing may go: no faster than the drain's rate, no faster
-// than the earlier ones get their new sessions, and in a drain no slower than its time requires.
+// than the other servers can take it (admission_place.go), and in a drain no slower than its time requires.
 
 // drainRate returns how many clients to move per second at most: the configured rate, or more if needed to finish in time.
 func drainRate(cfg *Config, sessions int64) float64 {
-	configured := cmp.Or(cfg.DrainRate, cfg.HandshakeRate)
+	configured := cmp.Or(cfg.DrainRate, cfg.handshakeRate())
 	return max(float64(configured), float64(sessions)/(drainShare*cfg.DrainTime.Seconds()))
 }
 
@@ -54,8 +54,8 @@ func (dr *drain) updateMinRate(now time.Time) {
 
 // mayMoveAnother reports whether arrivals, or the lack of time, let another client go. A rebalancing, which need not move
 // anybody, also waits while most seem to be denied.
-func (dr *drain) mayMoveAnother() bool {
-	hasRoom := dr.arrivals.HasRoom()
+func (dr *drain) mayMoveAnother(s *fleet.Snapshot) bool {
+	hasRoom := dr.arrivals.HasRoom(sessionsPerSecond(s, dr.comet))
 	rebalancingIsDenied := dr.forRebalance && dr.arrivals.SeemsDenied()
 	isDueForDeadline := dr.minRate.Tokens() >= 1
 	return (hasRoom && !rebalancingIsDenied) || isDueForDeadline

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -71,7 +72,7 @@ func TestDenialOnANewWebSocketIsRead(t *testing.T) {
 	b.until("the denial is counted", func() bool { return b.progress(a).Denied == 1 })
 }
 
-// Nobody arrives, so each second only a few more go than in the one before.
+// Nobody arrives, so only a few go in each second.
 func TestDrainPacesWebSockets(t *testing.T) {
 	testenv.NeedRealTime(t)
 	a := newBayeuxComet(t, "a")

@@ -58,7 +58,7 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	}
 	connect := rq.connectMessage()
 	late := m.round == nil && dr.mustForceMoves(now) // a rebalancing forces nobody
-	hasTurn := !m.round.isBlocked() && (late || (dr.mayMoveAnother() && dr.takeMoveToken()))
+	hasTurn := !m.round.isBlocked() && (late || (dr.mayMoveAnother(b.fleet.Snapshot()) && dr.takeMoveToken()))
 	if !hasTurn {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
@@ -232,7 +232,7 @@ func (b *Balancer) moveClientByAnswer(rq *request, d fleet.Decision) {
 		return
 	case m.usesAck && !bare && !m.forced:
 		return // wait for the next connect to acknowledge these messages
-	case !m.forced && !m.drain.mayMoveAnother():
+	case !m.forced && !m.drain.mayMoveAnother(b.fleet.Snapshot()):
 		return // others have gone since it got its turn
 	case m.round != nil && !b.assignNextComet(rq, connectReply, d.Reason):
 		return

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -64,6 +65,7 @@ type fastConn struct {
 	cometConn *upstream.Conn
 	comet     *fleet.Comet
 	permit    permit.Permit
+	place     *concurrency.Place // see placeOfSubscribe
 	reason    Reason
 	cookie    string // the cookie sent to the comet (fleet.Decision.RequestCookie)
 	idName    string // as in headers.Rules
@@ -216,10 +218,13 @@ func (c *fastConn) Abort() {
 	if c.state == clientLeft {
 		return
 	}
+	if c.parked != nil {
+		c.parked.leavePlace()
+	}
 	c.unpark()
 	if w := c.cometConn; w != nil {
 		c.cometConn, w.Client = nil, nil
-		c.addInFlight(-1)
+		c.endInFlight(concurrency.Unknown)
 		c.permit.Release()
 		w.Close()
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -67,6 +68,9 @@ func (c *fastConn) handleRequest(data []byte) {
 	rq.head.Move = l.b.moveHeader(rq, d.Comet)
 	l.out = rq.head.AppendTo(l.out[:0], d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	l.out = append(l.out, body...)
+	if rq.subscribes && !rq.out.Held {
+		c.place = placeOfSubscribe(d.Comet, l.b.fleet.AddressKey(rq.IP))
+	}
 	c.addInFlight(1)
 	c.sendToComet(rq)
 	if c.hungUp && c.state == clientForwarded {
@@ -84,6 +88,13 @@ func (c *fastConn) addInFlight(n int64) {
 	if c.kind == recordPoll {
 		c.comet.Load.Held.Add(n)
 	}
+}
+
+// endInFlight is called when the request no longer waits for the comet in this loop.
+func (c *fastConn) endInFlight(result concurrency.Result) {
+	c.addInFlight(-1)
+	c.place.End(result)
+	c.place = nil
 }
 
 // handleHangup is called when a waiting client closes or half-closes its connection. Like [upstream.HangupWatcher],
@@ -123,7 +134,7 @@ func (c *fastConn) OnFailure(fail *upstream.Failure) {
 
 // handoffAfterSend returns the state that the handler needs to take over a request already sent.
 func (c *fastConn) handoffAfterSend(fail *upstream.Failure, w *upstream.Conn) *handoff {
-	c.addInFlight(-1)
+	c.endInFlight(concurrency.Unknown)
 	return &handoff{
 		unread: c.request,
 		prior: &priorAttempt{
@@ -151,7 +162,7 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		answer = c.protectLogin(answer, body)
 	}
 	l.b.noteAnswerBegun(c.comet, c.kind, c.reason)
-	c.addInFlight(-1)
+	c.endInFlight(concurrency.Replied)
 	c.permit.Release()
 	c.cometConn = nil
 	now := l.events.Now()

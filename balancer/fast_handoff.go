@@ -5,12 +5,13 @@ import (
 	"net"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/workerpool"
-	"github.com/valyala/fasthttp"
 )
 
 // handoff is the state passed with a connection from the fast path to the server, so that the handler
@@ -198,8 +199,22 @@ func (c *fastConn) park(p *parkedRequest) {
 		p.fleetChanged = true
 		c.resumeParked()
 	default:
+		c.resumeWithPlace(p)
 		c.resumeIfDue()
 	}
+}
+
+// resumeWithPlace ends the wait of a parked request as soon as it has its place, if it has reserved one.
+func (c *fastConn) resumeWithPlace(p *parkedRequest) {
+	if p.place == nil {
+		return
+	}
+	resume := func() {
+		if c.parked == p {
+			c.resumeParked()
+		}
+	}
+	p.place.Notify(func() { c.loop.events.Post(resume) })
 }
 
 // parkedSteps are the intervals at which a parked request's deadline is checked. There are only a few,

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"net/netip"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/web/framing"
-	"github.com/valyala/fasthttp"
 )
 
 // exitReason is why a request leaves the fast path; the metric label.
@@ -133,6 +134,7 @@ func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS,
 	}
 	rq.ClientID, rq.Handshake, rq.Faye = facts.ClientID, facts.Handshake, facts.Faye
 	rq.Kind = fleet.KindBayeux
+	rq.subscribes = facts.Subscribe
 	rq.rec.kind = recordMessage
 	if facts.Connect {
 		rq.rec.kind = recordPoll

@@ -27,18 +27,19 @@ type request struct {
 	conf          *configSnapshot  // the configuration, fixed for the whole request
 	messages      []bayeux.Message // nil when there are none to be answered one by one
 	callback      string           // the JSONP callback; empty for JSON
+	subscribes    bool             // a message is a subscribe
 	preflight     bool             // a CORS preflight of the Bayeux path
 	idempotency   idempotency
 	head          headers.Request
 	out           upstream.Request
-	body          *clientBody      // nil unless the body is streamed
-	auth          *connAuth        // nil unless the client connection is authenticated
-	watched       *fleet.Handshake // of the current attempt; nil unless the request begins a session
-	pausedAt      *backend         // of the server among whose pauseWaiters it counts, or nil
-	prior         *priorAttempt    // the result of sending it on the fast path, or nil
-	searches      int              // how often its session was looked for; see followSession
-	nextComet     *fleet.Comet     // the one that a rebalancing has chosen for its session, or nil
-	hold          time.Duration    // how long it may wait for a comet
+	body          *clientBody     // nil unless the body is streamed
+	auth          *connAuth       // nil unless the client connection is authenticated
+	watched       *handshakeWatch // of the current attempt; nil unless the request begins a session
+	pausedAt      *backend        // of the server among whose pauseWaiters it counts, or nil
+	prior         *priorAttempt   // the result of sending it on the fast path, or nil
+	searches      int             // how often its session was looked for; see followSession
+	nextComet     *fleet.Comet    // the one that a rebalancing has chosen for its session, or nil
+	hold          time.Duration   // how long it may wait for a comet
 	wait          waitState
 	interrupted   waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
 }
@@ -74,7 +75,7 @@ const maxCometsTried = 4
 // forwardRequest sends a request to its comet and relays the answer. It returns nil on success. The steps are:
 //
 //  1. throttleRequest waits for the rate limit of the client's address.
-//  2. routeOrWait waits for a new session's turn, and for a comet.
+//  2. routeOrWait waits for a new session's turn, for a comet, and for a place among the handshakes there.
 //  3. attempt.run queues at that comet if it is at a limit, sends the request and relays the answer.
 //  4. delayRefusal holds back a refusal, and starts over if the fleet changes meanwhile.
 //
@@ -83,6 +84,7 @@ func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	defer rq.out.Watcher.End()
 	defer rq.closeOriginalPoll()
 	defer rq.leavePauseWaiters()
+	defer b.endAdmission(rq)
 	rq.out.Endures = rq.enduredOutage()
 	b.warnAboutRequest(rq)
 	for {
@@ -138,7 +140,7 @@ func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 		return &outcome{why: d.Reason, reply: reply.SessionLost, sessionLost: true}
 	case d.Comet != nil: // one comet after the other has failed
 		return &outcome{why: ReasonNoComet, reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
-	case d.Reason == ReasonHandshakeRate, d.Reason == ReasonHandshakePrefix:
+	case d.Reason == ReasonHandshakeRate, d.Reason == ReasonHandshakePrefix, d.Reason == reasonServerBusy:
 		return &outcome{why: d.Reason, reply: reply.Refusal(bayeux.ErrorTooMany)}
 	}
 	return &outcome{why: d.Reason, reply: reply.Refusal(bayeux.ErrorNoComet)}
@@ -153,6 +155,22 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 	if s := rq.wait.socket; s != nil && s.moving.returning && s.moving.origin.Comet.IsAlive() {
 		return *s.moving.origin
 	}
+	for {
+		if rq.wait.place == nil {
+			d := b.awaitComet(rq)
+			if d.Comet == nil || !rq.beginsSession() {
+				return d
+			}
+			b.reservePlace(&rq.wait, &rq.RoutingKeys, d)
+		}
+		if d, ok := b.awaitPlace(rq); ok {
+			return d
+		}
+	}
+}
+
+// awaitComet is routeOrWait without the wait for a place.
+func (b *Balancer) awaitComet(rq *request) fleet.Decision {
 	for !rq.isParkedOrGone() {
 		seen := b.fleet.Snapshot()
 		reserved := rq.wait.reserved
@@ -174,7 +192,8 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 		if old, ok := b.routeToDraining(rq, d); ok {
 			return old
 		}
-		if d.Comet != nil && rq.wait.socket != nil && rq.Rehandshake && (reserved == nil || reserved.Comet != d.Comet) {
+		hasTurnThere := reserved != nil && reserved.Comet == d.Comet
+		if d.Comet != nil && rq.Rehandshake && rq.conf.HandshakeRate > 0 && !hasTurnThere {
 			switch again, admitted := b.admitMovedSocket(rq, d, seen); {
 			case again:
 				continue

@@ -4,10 +4,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/bayeux"
 )
 
 // Requests that cannot be served yet wait here instead of being told to retry later, because many clients
@@ -31,14 +30,16 @@ const maxUpgradeWait = 4 * time.Second
 // the fast path.
 type waitState struct {
 	arrived      time.Time
-	holdDeadline time.Time       // deadline for finding a comet; zero if it has not had to wait
-	jitter       time.Duration   // random extra wait before it is refused; 0 until chosen
-	refusal      *outcome        // the answer to give unless the fleet changes during the wait
-	socket       *webSocket      // the WebSocket that is changing comets; nil for a client's own request
-	reserved     *fleet.Decision // the comet at which that WebSocket has reserved a turn
+	holdDeadline time.Time          // deadline for finding a comet; zero if it has not had to wait
+	jitter       time.Duration      // random extra wait before it is refused; 0 until chosen
+	refusal      *outcome           // the answer to give unless the fleet changes during the wait
+	socket       *webSocket         // the WebSocket that is changing comets; nil for a client's own request
+	reserved     *fleet.Decision    // the comet at which it has reserved a turn or a place
+	place        *concurrency.Place // among the handshakes in progress at that comet; see admission_place.go
 
 	admitted   bool // it has passed the rate limit for new sessions
-	awaitsTurn bool // it is waiting for its turn under that limit
+	isReturn   bool // see handshakeTurn
+	awaitsTurn bool // it is waiting for its turn under that limit, or for its place
 	counted    bool // already counted for requests-per-ip
 	tarpitted  bool // already delayed for polling a lost session again
 	aged       bool // it has waited, or was sent before
@@ -52,7 +53,8 @@ func (rq *request) shouldWait() bool {
 }
 
 // refusalDeadline returns when to refuse a waiting request: after wait plus a random delay, so that clients
-// that arrived together do not retry together.
+// that arrived together do not retry together. A subscribe waits as long as possible, because clients do not retry a refused
+// one within a session, and would miss all its messages.
 func (rq *request) refusalDeadline(wait time.Duration) time.Time {
 	l := &rq.conf.Limits
 	if rq.wait.jitter == 0 {
@@ -60,7 +62,7 @@ func (rq *request) refusalDeadline(wait time.Duration) time.Time {
 	}
 	most := rq.longestWait()
 	wait += rq.wait.jitter
-	if wait > most || rq.hasSubscribe() {
+	if wait > most || rq.subscribes {
 		wait = most - rq.wait.jitter%time.Second
 	}
 	return rq.wait.arrived.Add(wait)
@@ -72,10 +74,6 @@ func (rq *request) longestWait() time.Duration {
 	}
 	return maxWait
 }
-
-// hasSubscribe reports whether the request contains a subscribe. Such a request waits as long as possible,
-// because clients do not retry a refused subscribe within a session and would miss all its messages.
-func (rq *request) hasSubscribe() bool { return reply.HasChannel(rq.messages, bayeux.MetaSubscribe) }
 
 // routeDeadline returns the deadline for waiting for a comet, given a decision d that found none.
 func (rq *request) routeDeadline(d fleet.Decision) time.Time {
@@ -130,7 +128,7 @@ func (c *clientConn) evictWaitingRequest() bool {
 }
 
 // waitOrPark makes a request wait until the given time. If seen, the snapshot that could not serve it, is not
-// nil, a change in the fleet also ends the wait.
+// nil, a change in the fleet also ends the wait. If the request has reserved a place, so does its turn for that.
 //
 // If the request came from the fast path, waitOrPark parks it and returns at once. The handler then unwinds without an
 // answer, and runs again from its start when the wait is over. So every step before a wait must be safe to repeat, or
@@ -182,7 +180,13 @@ func (b *Balancer) waitInGoroutine(rq *request, left time.Duration, changed <-ch
 	defer b.countWaiting(&rq.wait, -1)
 	timer := time.NewTimer(left)
 	defer timer.Stop()
+	var placed chan struct{}
+	if place := rq.wait.place; place != nil {
+		placed = make(chan struct{})
+		place.Notify(func() { close(placed) })
+	}
 	select {
+	case <-placed:
 	case <-changed:
 		return waitFleetChanged
 	case <-gone:

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -166,7 +166,7 @@ func TestRefusalDeadline(t *testing.T) {
 		if most := rq.refusalDeadline(cfg.Limits.Hold).Sub(began); most > maxUpgradeWait || most <= maxUpgradeWait-time.Second {
 			t.Fatalf("an upgrade waits %v", most)
 		}
-		rq = &request{conf: conf, wait: waitState{arrived: began}, messages: []bayeux.Message{{Channel: bayeux.MetaSubscribe}}}
+		rq = &request{conf: conf, wait: waitState{arrived: began}, subscribes: true}
 		if most := rq.refusalDeadline(0).Sub(began); most > maxWait || most <= maxWait-time.Second {
 			t.Fatalf("a subscribe waits %v", most)
 		}

@@ -9,13 +9,14 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/web/endpoint"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 // Reasons for which a request is refused.
@@ -188,6 +189,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 		rq.rec.kind = recordMessage
 		facts := scanner.FactsOf(messages)
 		rq.ClientID, rq.Handshake, rq.Faye = facts.ClientID, facts.Handshake, facts.Faye
+		rq.subscribes = facts.Subscribe
 		rq.idempotency = idempotencyOf(messages)
 		rq.API = rq.isSessionlessPublish(&ctx.Request.Header) && b.awaitAPISupport(rq)
 		rq.out.Watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: withoutLayers(ctx.Conn()), Out: &rq.out}

@@ -4,14 +4,16 @@ import (
 	"hash/maphash"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/wsframe"
-	"github.com/valyala/fasthttp"
 )
 
 // This file tells the fleet how each handshake ends, over HTTP and on WebSockets, and which connects fail on WebSockets.
@@ -26,17 +28,54 @@ func handshakeClient(c arrival.Client, conn any, address uint64) fleet.Client {
 	return fleet.Client{ID: maphash.Comparable(keySeed, [2]any{c, conn}), Address: address}
 }
 
+// handshakeWatch is a handshake or an upgrade that a server has been sent. A nil *handshakeWatch has ended.
+type handshakeWatch struct {
+	timed *fleet.Handshake
+	place *concurrency.Place // may be nil
+}
+
+// End reports the result, unless there has been one.
+func (w *handshakeWatch) End(result fleet.HandshakeResult) { w.EndWithSession(result, "") }
+
+// EndWithSession is End for a reply, which has a clientId if the handshake was accepted.
+func (w *handshakeWatch) EndWithSession(result fleet.HandshakeResult, clientID string) {
+	if w == nil {
+		return
+	}
+	w.timed.EndWithSession(result, clientID) // first, so that no further handshake goes to a server that is now avoided
+	switch result {
+	case fleet.HandshakeAccepted:
+		w.place.End(concurrency.Replied)
+	case fleet.HandshakeError, fleet.HandshakeTimeout:
+		w.place.End(concurrency.Failed)
+	case fleet.HandshakeDenied, fleet.HandshakeUnknown:
+		w.place.End(concurrency.Unknown)
+	}
+}
+
+// takePlace leaves it to the caller to end the place.
+func (w *handshakeWatch) takePlace() (place *concurrency.Place) {
+	if w != nil {
+		place = w.place
+		w.place = nil
+	}
+	return place
+}
+
 // watchHandshake begins to time a handshake, or an upgrade, which may fail in its place. A handshake that is batched with a
 // connect is left out, since the server may hold it.
 func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
+	place := b.takePlace(rq, at)
 	if rq.Kind != fleet.KindBayeux || rq.out.Held || (!rq.Handshake && !rq.Upgrade) {
+		place.End(concurrency.Unknown)
 		return
 	}
 	var conn any = rq.ctx.ConnID()
 	if slot := rq.connSlot(); slot != nil { // the ID changes whenever the connection leaves the fast path
 		conn = slot.id
 	}
-	rq.watched = b.fleet.BeginHandshake(at, handshakeClient(b.identifyClient(rq), conn, b.fleet.AddressKey(rq.IP)))
+	client := handshakeClient(b.identifyClient(rq), conn, b.fleet.AddressKey(rq.IP))
+	rq.watched = &handshakeWatch{timed: b.fleet.BeginHandshake(at, client), place: place}
 }
 
 // ignoreAuthenticationStep keeps the challenges of a Windows login from counting as denials.
@@ -87,12 +126,43 @@ func (rq *request) patienceLeft() time.Duration {
 
 // watchHandshake is called when the client's handshake goes to the present server. One is timed at a time.
 func (s *webSocket) watchHandshake() {
-	if o := s.owner; o.watched == nil && o.slot != nil {
-		o.watched = s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id, o.address))
+	o := s.owner
+	if o.watched != nil || o.slot == nil {
+		return
+	}
+	if !o.placedForHandshake || o.place == nil {
+		o.endPlace(concurrency.Unknown)
+		o.place = backendOf(o.comet).handshakes.Follow(concurrency.Handshake, o.address)
+	}
+	o.watched = &handshakeWatch{timed: s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id, o.address)), place: o.place}
+	o.place = nil
+}
+
+// watchSubscribe is called when any other message of the client goes to the present server.
+func (s *webSocket) watchSubscribe() {
+	if o := s.owner; o.place == nil && s.dialogue.Subscribing() {
+		o.place = placeOfSubscribe(o.comet, o.address)
 	}
 }
 
+// endSubscribeByReply frees the place of a subscribe if the server's messages have, or may have, its reply.
+func (s *webSocket) endSubscribeByReply(r *dialogue.CometResult) {
+	switch o := s.owner; {
+	case o.place == nil, s.state != socketRelaying:
+	case !s.dialogue.Subscribing():
+		o.endPlace(concurrency.Replied)
+	case r.Unread:
+		o.endPlace(concurrency.Unknown)
+	}
+}
+
+func (o *tunnelOwner) endPlace(result concurrency.Result) {
+	o.place.End(result)
+	o.place = nil
+}
+
 func (o *tunnelOwner) endHandshake(result fleet.HandshakeResult) {
+	o.endPlace(concurrency.Unknown)
 	o.watched.End(result)
 	o.watched = nil
 }

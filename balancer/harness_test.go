@@ -181,6 +181,11 @@ func (r *testBalancer) mustBeConsistent() {
 func (r *testBalancer) mustBeEmpty() {
 	r.t.Helper()
 	r.until("no connection or slot is left", func() bool { return r.fast.len() == 0 && r.connLimiter.len() == 0 })
+	for _, c := range r.fleet.Snapshot().Comets {
+		if s := backendOf(c).handshakes.Status(); s.Held+s.Waiting > 0 {
+			r.t.Errorf("places for handshakes are left at %s: %+v", c.Name, s)
+		}
+	}
 }
 
 func until(t *testing.T, what string, cond func() bool) {

@@ -24,7 +24,7 @@ func (b *Balancer) delaySessionLost(rq *request) {
 // endSessionIfSubscribeRefused turns a refused subscribe into the end of its session. The client is told in the reply to the
 // connect in the same batch, or else to the next one. Other messages keep their original refusal.
 func (b *Balancer) endSessionIfSubscribeRefused(rq *request, o *outcome) *outcome {
-	if !rq.hasSubscribe() || rq.Handshake || rq.ClientID == "" || o.sessionLost || o.hangUp {
+	if !rq.subscribes || rq.Handshake || rq.ClientID == "" || o.sessionLost || o.hangUp {
 		return o
 	}
 	return &outcome{why: o.why, sessionLost: true, reply: b.endSession(rq.ClientID, rq.messages, o.reply)}

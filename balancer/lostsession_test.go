@@ -232,7 +232,7 @@ func TestRefusedBesideASubscribe(t *testing.T) {
 	}
 	for _, polls := range []bool{true, false} {
 		var b Balancer
-		rq := &request{messages: messages}
+		rq := &request{messages: messages, subscribes: true}
 		rq.ClientID = "x"
 		if !polls {
 			rq.messages = messages[:2]

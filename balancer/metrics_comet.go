@@ -6,12 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
-	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 )
 
 // statusClass is the class of an answer's status.
@@ -185,11 +186,14 @@ var (
 		"Connections in use to a server, by purpose.", []string{"comet", "use"}, nil)
 	cometQueueDesc = prometheus.NewDesc("halley_balancer_comet_queue",
 		"Requests queued for a server that has reached a limit.", []string{"comet"}, nil)
+	handshakeLimitDesc = prometheus.NewDesc("halley_balancer_comet_handshake_limit",
+		"Handshakes that may be in progress at a server. The balancer adapts it to their latency and errors.", []string{"comet"}, nil)
 )
 
 func (cometGauges) Describe(ch chan<- *prometheus.Desc) {
 	ch <- cometUseDesc
 	ch <- cometQueueDesc
+	ch <- handshakeLimitDesc
 }
 
 func (g cometGauges) Collect(ch chan<- prometheus.Metric) {
@@ -200,9 +204,10 @@ func (g cometGauges) Collect(ch chan<- prometheus.Metric) {
 	for len(comets) > 0 {
 		name := comets[0].Name
 		var inUse [permit.NumUses]int64
-		var queue int64
+		var queue, handshakeLimit int64
 		for len(comets) > 0 && comets[0].Name == name {
 			limits := backendOf(comets[0]).permits
+			handshakeLimit = max(handshakeLimit, int64(backendOf(comets[0]).handshakes.Status().Limit))
 			comets = comets[1:]
 			for u := range inUse {
 				inUse[u] += limits.InUse(permit.Use(u))
@@ -213,5 +218,6 @@ func (g cometGauges) Collect(ch chan<- prometheus.Metric) {
 			gauge(cometUseDesc, n, name, permit.Use(u).String())
 		}
 		gauge(cometQueueDesc, queue, name)
+		gauge(handshakeLimitDesc, handshakeLimit, name)
 	}
 }

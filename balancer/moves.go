@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -115,7 +116,7 @@ func (b *Balancer) mayHaveMoved(rq *request, d fleet.Decision) bool {
 	switch {
 	case d.Owner != nil && b.fleet.MoveKey(d.Owner) != "":
 		// After a kill, clients are told at once. But a session must not outlive the refusal of its subscribe.
-		return d.Owner.MayHaveReleased() || rq.hasSubscribe() || b.fleet.Owner(rq.ClientID) == nil
+		return d.Owner.MayHaveReleased() || rq.subscribes || b.fleet.Owner(rq.ClientID) == nil
 	case d.Comet != nil && rq.wait.socket != nil:
 		return b.fleet.MoveKey(d.Comet) != "" && b.fleet.Owner(rq.ClientID) == nil // a wrong guess would cost a connection
 	}
@@ -161,9 +162,9 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 			break
 		}
 		rq.out.Worker.Blocking()
-		switch result := b.drains.giveOrder(next, verb, rq.ClientID); {
+		switch result := b.askForSession(rq, next, verb); {
 		case result.Failed != "":
-			if result.Failed.IsInDoubt() && rq.hasSubscribe() {
+			if result.Failed.IsInDoubt() && rq.subscribes {
 				b.drains.giveOrder(next, movewire.End, rq.ClientID)
 			}
 			return notMoved(result.Failed.OrEnded())
@@ -174,6 +175,20 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 		next = nil
 	}
 	return notMoved(movewire.NoComet)
+}
+
+// askForSession gives the order to claim or find a session. A claim counts among the comet's handshakes, which pace a drain.
+func (b *Balancer) askForSession(rq *request, c *fleet.Comet, verb movewire.Verb) movewire.Result {
+	if verb != movewire.Claim {
+		return b.drains.giveOrder(c, verb, rq.ClientID)
+	}
+	place := backendOf(c).handshakes.Enter(concurrency.Move, b.fleet.AddressKey(rq.IP))
+	defer place.End(concurrency.Unknown)
+	result := b.drains.giveOrder(c, verb, rq.ClientID)
+	if result.Comet != "" || result.Failed == movewire.Timeout {
+		place.End(concurrency.Replied)
+	}
+	return result
 }
 
 // noteWhereabouts has the session's requests routed to the comet with a tag.

@@ -60,6 +60,8 @@ func interruptApplication(to *backend) {
 // interruptForOutage interrupts the requests and WebSockets that do not endure the outage, so that their clients go elsewhere.
 func (b *Balancer) interruptForOutage(c *fleet.Comet, outage upstream.Outage) {
 	to := backendOf(c)
+	b.admission.expectReturns(to.clients.take())
+	to.handshakes.Dismiss()
 	to.permits.CancelWaiters()
 	to.pool.Interrupt(outage)
 	b.fast.interruptRequests(to.pool, outage, c.Is(Gone))

@@ -159,7 +159,7 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 		if !o.hasBayeuxSession() || o.unmovable.Load() || t.GracefulReason() != tunnel.None || !s.drain.canAdviseHandshake(t) || !backendOf(c).tunnels.Has(t) {
 			continue
 		}
-		if !s.drain.mayMoveAnother() || !s.drain.takeMoveToken() {
+		if !s.drain.mayMoveAnother(ro.fleet.Snapshot()) || !s.drain.takeMoveToken() {
 			return
 		}
 		if ro.issueTicket(s, moveTicket{dialogue: o.dialogue, browser: o.browser}) == nil {

@@ -219,8 +219,10 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *dialogue.ClientResult, w
 			v.Leaves = true
 			return v
 		}
-		s.owner.placedForHandshake = false
 		s.watchHandshake()
+		s.owner.placedForHandshake = false
+	} else {
+		s.watchSubscribe()
 	}
 	s.saveHandshake(v.Pass, single)
 	s.noteConnect()
@@ -298,6 +300,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	}
 	result := s.dialogue.FromComet(p)
 	s.owner.endHandshakeByReply(&result)
+	s.endSubscribeByReply(&result)
 	s.noteConnectError(result.ConnectError)
 	s.noteSession()
 	if result.Refused {

@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -38,7 +39,6 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	if s := rq.wait.socket; s != nil {
 		rq.ClientID, rq.Rehandshake = s.targetSession, s.targetSession == ""
 		rq.head.Uncompressed = strings.HasSuffix(s.negotiated.Value(), "\n") // it has no extensions, and can get none now
-		rq.wait.admitted = rq.wait.admitted || !rq.Rehandshake               // no session begins
 	}
 	switch o := b.forwardRequest(rq, b.upgradeRelay(ctx, rq)); {
 	case o == nil:
@@ -174,8 +174,9 @@ type tunnelOwner struct {
 	mayPoll atomic.Bool
 
 	client  arrival.Client
-	address uint64           // the client's, see [fleet.Fleet.AddressKey]
-	watched *fleet.Handshake // the handshake that awaits its reply, or nil
+	address uint64             // the client's, see [fleet.Fleet.AddressKey]
+	watched *handshakeWatch    // the handshake that awaits its reply, or nil
+	place   *concurrency.Place // for the handshake that comes with a repeated upgrade, or for a subscribe; usually nil
 
 	// for a rebalancing
 	browser   clientKey
@@ -199,6 +200,11 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 	}
 	if rq.Kind == fleet.KindBayeux {
 		d.Comet.NoteBayeux()
+	}
+	if place := rq.watched.takePlace(); rq.Rehandshake {
+		o.place = place
+	} else {
+		place.End(concurrency.Replied) // the handshake, if any, is up to the client
 	}
 	if client != nil {
 		o.slot = client.slot.retain()

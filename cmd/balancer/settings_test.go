@@ -38,7 +38,7 @@ place: ip
 keys: [cookie, nose]
 retry-max: 1s
 fall: 0
-handshake-rate: 0
+handshake-rate: -1
 max-conns: 5
 max-conns-per-ip: 6
 tls-listen: 127.0.0.1:0

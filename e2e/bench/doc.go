@@ -29,6 +29,10 @@
 //
 //	HALLEY_FAILOVER=3 go test -tags e2e ./e2e/bench -run 'TestFailover$' -v
 //
+// And the same for thousands of clients, with what their return costs:
+//
+//	HALLEY_STORM=3 go test -tags e2e ./e2e/bench -run 'TestStorm$' -v -timeout 30m
+//
 // And what they notice when their comet is stopped, with and without moves of sessions:
 //
 //	HALLEY_MOVES=3 go test -tags e2e ./e2e/bench -run 'TestMoves$' -v

@@ -44,6 +44,12 @@ const (
 // and flags behind it.
 func proxies(t *testing.T, folder string) []proxy {
 	t.Helper()
+	return proxiesWith(t, filepath.Join(folder, "haproxy.cfg"), filepath.Join(folder, "nginx.conf"))
+}
+
+// proxiesWith is proxies with these configurations. nginx is left out if it has none.
+func proxiesWith(t *testing.T, haproxyConfig, nginxConfig string) []proxy {
+	t.Helper()
 	all := []proxy{{column: ourColumn, start: startBalancer(proc.Program(t, "balancer"))}}
 	if other := strings.Fields(os.Getenv("BALANCER")); len(other) > 0 {
 		all = append(all, proxy{column: "other " + ourColumn, start: startBalancer(other[0], other[1:]...)})
@@ -54,16 +60,16 @@ func proxies(t *testing.T, folder string) []proxy {
 		if err != nil || version == nil {
 			t.Fatalf("%s %s: %v: %s", path, versionFlag, err, out)
 		}
-		all = append(all, proxy{column: name + " " + string(version), start: startOther(path, filepath.Join(folder, config), args...)})
+		all = append(all, proxy{column: name + " " + string(version), start: startOther(path, config, args...)})
 	}
 	if path, err := testenv.System("haproxy"); err == nil {
-		add(theHAProxy, path, "-v", "haproxy.cfg", "-db", "-f")
+		add(theHAProxy, path, "-v", haproxyConfig, "-db", "-f")
 	}
 	if path := os.Getenv("HAPROXY"); path != "" {
-		add(theHAProxy, path, "-v", "haproxy.cfg", "-db", "-f")
+		add(theHAProxy, path, "-v", haproxyConfig, "-db", "-f")
 	}
-	if path, err := testenv.System("nginx"); err == nil {
-		add("nginx", path, "-v", "nginx.conf", "-e", "stderr", "-c")
+	if path, err := testenv.System("nginx"); err == nil && nginxConfig != "" {
+		add("nginx", path, "-v", nginxConfig, "-e", "stderr", "-c")
 	}
 	return all
 }
@@ -73,7 +79,7 @@ func startBalancer(path string, more ...string) starter {
 	return func(tb testing.TB, backends []string, certificate string) (*proc.Process, netip.AddrPort) {
 		tb.Helper()
 		ports := filepath.Join(tb.TempDir(), "ports")
-		args := []string{"serve", "--name", "bench", "--listen", "127.0.0.1:0", "--comets", "http://" + strings.Join(backends, ",http://"), "--port-file", ports}
+		args := []string{"serve", "--name", "bench", "--listen", testenv.Addr(tb), "--comets", "http://" + strings.Join(backends, ",http://"), "--port-file", ports}
 		if certificate != "" {
 			args = append(args, "--tls-cert", certificate, "--tls-key", certificate)
 		}
@@ -103,10 +109,7 @@ func startOther(path, config string, args ...string) starter {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		err = form.Execute(file, struct {
-			Listen, Dir, Certificate string
-			Backends                 []string
-		}{addr, dir, certificate, backends})
+		err = form.Execute(file, map[string]any{"Listen": addr, "Dir": dir, "Certificate": certificate, "Backends": backends})
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -190,7 +193,11 @@ func (b *backend) ask(command string, answer *regexp.Regexp) (numbers []int, err
 // certificate makes one, and its key, in one file.
 func certificate(tb testing.TB) string {
 	tb.Helper()
-	cert, key := tlstest.New(tb).Pair(tb, tb.TempDir(), time.Now().Add(time.Hour))
+	authority := tlstest.New(tb)
+	cert, key := authority.Pair(tb, tb.TempDir(), time.Now().Add(time.Hour))
+	if err := os.Symlink(authority.File, authorityOf(cert)); err != nil {
+		tb.Fatal(err)
+	}
 	text, err := os.ReadFile(cert)
 	if err != nil {
 		tb.Fatal(err)
@@ -203,6 +210,11 @@ func certificate(tb testing.TB) string {
 		tb.Fatal(err)
 	}
 	return cert
+}
+
+// authorityOf returns the file with the authority that has signed a certificate.
+func authorityOf(certificate string) string {
+	return filepath.Join(filepath.Dir(certificate), "authority.pem")
 }
 
 // stage is a proxy with backends behind it.

@@ -116,7 +116,7 @@ func (r *faultRun) proxyCommand(proxy, healthPage string) []string {
 	r.must(err)
 	defer file.Close()
 	r.must(template.Must(template.ParseFiles("../../testdata/bench/failover/haproxy-tuned.cfg")).Execute(file, map[string]any{
-		"Listen": proxyAddr, "Servers": addrs, "HealthPage": healthPage, "Fall": cmp.Or(os.Getenv("HAPROXY_FALL"), "3"),
+		"Listen": proxyAddr, "Backends": addrs, "HealthPage": healthPage, "Fall": cmp.Or(os.Getenv("HAPROXY_FALL"), "3"),
 	}))
 	return []string{haproxy, "-db", "-f", file.Name()}
 }

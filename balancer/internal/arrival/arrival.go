@@ -1,11 +1,5 @@
 // Package arrival follows the clients that a drain or a rebalancing has moved, until they have a new session or are
-// denied one. It says how many more may go meanwhile.
-//
-// # Pace
-//
-// As many clients may be under way as have got through in the last second, and a few more. So the number doubles with
-// each round trip while handshakes are quick, and where they queue, the queue is about a second long. A client that does
-// not show up counts as having got through: it may have closed its page, or gone to another balancer.
+// denied one.
 //
 // # Denials
 //
@@ -26,10 +20,10 @@ import (
 )
 
 const (
-	// headStart is how many clients may be under way before any has arrived.
+	// headStart is how many more clients may be under way than have arrived, so that few are lost if all are denied.
 	headStart = 8
-	// paceTime is how long a client that got through makes room for another, and how long one has to show up.
-	paceTime = time.Second
+	// showTime is how long a client has to show up. It may have closed its page, or gone to another balancer.
+	showTime = time.Second
 	// replyTime is how long clients wait for the reply to a handshake.
 	replyTime = 10 * time.Second
 	// A denial stands after denialTime, or after anonymousDenialTime for a client that is known by its address alone.
@@ -106,9 +100,8 @@ type Move struct {
 	tracker *Tracker
 
 	// Guarded by tracker.mu.
-	counts         [numStates]int
-	recentArrivals []time.Time // when clients got through within paceTime, oldest first
-	closed         bool
+	counts [numStates]int
+	closed bool
 }
 
 // Progress counts the clients of a move, except those that never showed up.
@@ -120,11 +113,11 @@ func (p Progress) MostlyDenied() bool { return p.Denied > max(1, p.Arrived+p.Und
 // NewMove begins a move. Its owner calls [Move.Advance] several times a second, and [Move.Close] at the end.
 func (t *Tracker) NewMove() *Move { return &Move{tracker: t} }
 
-// HasRoom reports whether the clients under way are few enough for another one to go.
-func (m *Move) HasRoom() bool {
-	m.tracker.mu.Lock()
-	defer m.tracker.mu.Unlock()
-	return m.progressLocked().UnderWay < headStart+len(m.recentArrivals)
+// HasRoom reports whether another client may go, if the servers can begin so many sessions a second. A client should not wait
+// much longer than that second.
+func (m *Move) HasRoom(perSecond float64) bool {
+	p := m.Progress()
+	return p.UnderWay < headStart+p.Arrived && float64(p.UnderWay) < max(perSecond, 1)
 }
 
 // SeemsDenied reports whether the move will be [Progress.MostlyDenied] unless that changes.
@@ -203,9 +196,6 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 
 func (tr *trip) setState(s state, now time.Time) {
 	m := tr.move
-	if s == arrived || (s == missing && tr.state == departed) {
-		m.recentArrivals = append(m.recentArrivals, now)
-	}
 	m.counts[tr.state]--
 	m.counts[s]++
 	tr.state, tr.since = s, now
@@ -216,7 +206,7 @@ func (tr *trip) applyTimeouts(now time.Time) bool {
 	age := now.Sub(tr.since)
 	isDenialFinal := age >= anonymousDenialTime || (age >= denialTime && !tr.anonymous)
 	switch {
-	case tr.state == departed && age >= paceTime, tr.state == waiting && age >= replyTime:
+	case tr.state == departed && age >= showTime, tr.state == waiting && age >= replyTime:
 		tr.setState(missing, now)
 	case tr.state == recentlyDenied && isDenialFinal:
 		tr.setState(denied, now)
@@ -230,7 +220,6 @@ func (m *Move) Advance() Progress {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
 	m.tracker.sweepTrips(func(tr *trip) bool { return tr.move == m && tr.applyTimeouts(now) })
-	m.recentArrivals = slices.DeleteFunc(m.recentArrivals, func(at time.Time) bool { return now.Sub(at) >= paceTime })
 	return m.progressLocked()
 }
 

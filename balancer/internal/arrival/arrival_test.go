@@ -28,9 +28,9 @@ func after(m *Move, d time.Duration) Progress {
 	return m.Advance()
 }
 
-// fill lets as many clients go as may.
+// fill lets as many clients go as may, to servers that begin 20 sessions a second.
 func fill(m *Move) (n int) {
-	for ; m.HasRoom(); n++ {
+	for ; m.HasRoom(20); n++ {
 		m.Depart(Client{2: address}, "a")
 	}
 	return n
@@ -51,13 +51,14 @@ func TestPace(t *testing.T) {
 			}
 		}
 		step("at first", 8, Sent, Accepted)
-		step("after arrivals", 16, Sent)
+		step("after arrivals", 16, Sent, Accepted)
+		step("at the servers' rate", 20, Sent)
 		after(m, 9*time.Second)
 		step("while handshakes wait", 0)
 		after(m, time.Second)
-		step("when those are given up", 8)
+		step("when those are given up", 20)
 		after(m, time.Second)
-		step("when clients do not show up", 16)
+		step("when clients do not show up", 20)
 	})
 }
 

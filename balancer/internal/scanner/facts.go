@@ -15,6 +15,7 @@ type Facts struct {
 	Handshake bool // there is a /meta/handshake
 	Faye      bool // and it comes from Faye's client
 	Connect   bool // there is a /meta/connect
+	Subscribe bool // there is a /meta/subscribe
 }
 
 // FactsOf returns the Facts of parsed messages.
@@ -29,6 +30,8 @@ func FactsOf(messages []bayeux.Message) (f Facts) {
 			continue // it asks for a new session, whatever clientId it names
 		case bayeux.MetaConnect:
 			f.Connect = true
+		case bayeux.MetaSubscribe:
+			f.Subscribe = true
 		}
 		if m.ClientID == "" || tagged {
 			continue

@@ -22,6 +22,7 @@ func Scan(body []byte) (f Facts, ok bool) {
 			return false
 		}
 		f.Connect = f.Connect || string(m.Channel) == bayeux.MetaConnect
+		f.Subscribe = f.Subscribe || string(m.Channel) == bayeux.MetaSubscribe
 		if len(m.ClientID) > 0 && !tagged {
 			id := string(m.ClientID)
 			_, tagged = sticky.ClientIDTag(id)

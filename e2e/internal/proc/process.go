@@ -34,6 +34,7 @@ type Spec struct {
 type Process struct {
 	// Fixed after start.
 	Name string
+	spec Spec
 	tb   testing.TB
 	cmd  *exec.Cmd
 	in   io.WriteCloser
@@ -50,7 +51,7 @@ func Start(tb testing.TB, s Spec) *Process {
 	if machineSlots != nil || s.Path == "node" || s.Path == "java" {
 		TakeSlot(tb)
 	}
-	p := &Process{Name: s.Name, tb: tb, done: make(chan struct{}), log: newLines()}
+	p := &Process{Name: s.Name, spec: s, tb: tb, done: make(chan struct{}), log: newLines()}
 	p.cmd = exec.Command(s.Path, s.Args...)
 	p.cmd.Dir = s.Dir
 	p.cmd.Env = append(environ(), s.Env...)
@@ -83,6 +84,9 @@ func Start(tb testing.TB, s Spec) *Process {
 	tb.Cleanup(p.cleanup)
 	return p
 }
+
+// StartAgain starts another process in the same way.
+func (p *Process) StartAgain() *Process { return Start(p.tb, p.spec) }
 
 func (p *Process) read(r io.Reader, onLine func(string), done chan<- struct{}) {
 	s := bufio.NewScanner(r)

@@ -1,0 +1,122 @@
+package balancer
+
+import (
+	"sync/atomic"
+
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+)
+
+// A new session that the rate limits have admitted also needs a place among the handshakes in progress at its server. Package
+// concurrency has the rules. The request keeps its place in rq.wait until it is sent, and in a handshakeWatch from then on.
+
+// reasonServerBusy is a reason for a refusal: the server has had no place for the handshake in time.
+const reasonServerBusy Reason = "server_busy"
+
+// reservePlace puts a new session into the queue of the server that d leads to.
+func (b *Balancer) reservePlace(w *waitState, keys *fleet.RoutingKeys, d fleet.Decision) {
+	w.reserved = &d
+	w.place = backendOf(d.Comet).handshakes.Reserve(stepOf(keys), b.fleet.AddressKey(keys.IP))
+}
+
+// stepOf returns what a place is held for. A WebSocket that has lost its comet keeps its place until its handshake has a reply.
+func stepOf(keys *fleet.RoutingKeys) concurrency.Step {
+	if keys.Upgrade && !keys.Rehandshake {
+		return concurrency.Upgrade
+	}
+	return concurrency.Handshake
+}
+
+// awaitPlace waits for the place that a request has reserved, and returns its decision or a refusal. If ok is false, the
+// request has to be routed again.
+func (b *Balancer) awaitPlace(rq *request) (d fleet.Decision, ok bool) {
+	w := &rq.wait
+	if w.place.IsWaiting() {
+		w.awaitsTurn = true
+		b.waitOrPark(rq, rq.refusalDeadline(rq.conf.HandshakeWait), nil)
+		w.awaitsTurn = false
+	}
+	if rq.isParkedOrGone() {
+		return d, true
+	}
+	d = *w.reserved
+	w.reserved = nil
+	switch {
+	case w.place.HasEnded():
+		w.place = nil
+		return d, false
+	case w.place.IsWaiting():
+		w.leavePlace()
+		if !b.isStopping() { // otherwise a refusal would only send it to the next balancer
+			return fleet.Decision{Reason: reasonServerBusy}, true
+		}
+	}
+	return d, true
+}
+
+// leavePlace gives up the place of a request that has not been sent, if it has one.
+func (w *waitState) leavePlace() {
+	w.place.End(concurrency.Unknown)
+	w.place = nil
+}
+
+// endAdmission gives back what a request has reserved and not used, unless it only goes on waiting in its event loop.
+func (b *Balancer) endAdmission(rq *request) {
+	if rq.interrupted == waitParked {
+		return
+	}
+	rq.wait.leavePlace()
+	if rq.wait.isReturn {
+		b.admission.undoReturn()
+	}
+}
+
+// takePlace returns the place of a request that is being sent to a server. One that another server has failed need not wait again.
+func (b *Balancer) takePlace(rq *request, at *fleet.Comet) *concurrency.Place {
+	limiter := &backendOf(at).handshakes
+	rq.wait.isReturn = false
+	if place := rq.wait.place; place.IsAt(limiter) {
+		rq.wait.place = nil
+		return place
+	}
+	rq.wait.leavePlace()
+	if !rq.beginsSession() {
+		return nil
+	}
+	return limiter.Enter(stepOf(&rq.RoutingKeys), b.fleet.AddressKey(rq.IP))
+}
+
+// placeOfSubscribe returns the place for a subscribe that is about to be sent. It is nil unless sessions have just begun at the server.
+func placeOfSubscribe(at *fleet.Comet, address uint64) *concurrency.Place {
+	return backendOf(at).handshakes.Follow(concurrency.Subscribe, address)
+}
+
+// dismissMisplacedHandshakes has those routed again that wait at a server which no longer gets new sessions.
+func (b *Balancer) dismissMisplacedHandshakes() {
+	s := b.fleet.Snapshot()
+	for _, c := range s.Comets {
+		if !c.GetsSessions() || s.HasBetter(c) {
+			backendOf(c).handshakes.Dismiss()
+		}
+	}
+}
+
+// sessionsPerSecond estimates how many sessions a second the servers can begin, other than one whose clients are to leave.
+func sessionsPerSecond(s *fleet.Snapshot, leaving *fleet.Comet) (total float64) {
+	for _, c := range s.Comets {
+		if c != leaving && c.GetsSessions() && !s.HasBetter(c) {
+			total += backendOf(c).handshakes.Status().PerSecond
+		}
+	}
+	return total
+}
+
+// clientCount remembers how many clients a server had a moment ago. By the time that it is known to be dead, their connections
+// have ended.
+type clientCount struct{ latest, earlier atomic.Int64 }
+
+// record is called about once a second while the server lives.
+func (c *clientCount) record(n int64) { c.earlier.Store(c.latest.Swap(n)) }
+
+// take returns the count, only once.
+func (c *clientCount) take() int64 { return max(c.latest.Swap(0), c.earlier.Swap(0)) }

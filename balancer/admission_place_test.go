@@ -1,0 +1,195 @@
+package balancer
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// crowdConfig lets each client of a test have an address of its own; see fromClient.
+func crowdConfig() Config {
+	cfg := quickConfig()
+	cfg.TrustedProxies = []string{"127.0.0.1"}
+	cfg.HandshakeWait = maxWait
+	return cfg
+}
+
+func fromClient(n int) string { return "X-Forwarded-For: " + clientIP(n).String() }
+
+// handshakeTogether has n clients handshake at once, each until it is admitted.
+func (r *testBalancer) handshakeTogether(n int, then func(client int)) (took time.Duration) {
+	began := time.Now()
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() {
+			for {
+				got, err := r.do(http.MethodPost, "/cometd", handshakeMessage, fromClient(i))
+				if err != nil {
+					r.t.Error(err)
+					return
+				}
+				if strings.Contains(got.body, `"successful":true`) {
+					break
+				}
+			}
+			if then != nil {
+				then(i)
+			}
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+// workerPool is a server that takes a time for the messages of one channel, and works on two at once.
+type workerPool struct {
+	channel   string
+	each      time.Duration
+	workers   chan struct{}
+	now, most atomic.Int64 // such messages in progress
+}
+
+func newWorkerPool(channel string, each time.Duration) *workerPool {
+	return &workerPool{channel: channel, each: each, workers: make(chan struct{}, 2)}
+}
+
+func (p *workerPool) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	if strings.Contains(string(body), p.channel) {
+		if n := p.now.Add(1); n > p.most.Load() {
+			p.most.Store(n)
+		}
+		p.workers <- struct{}{}
+		time.Sleep(p.each)
+		<-p.workers
+		p.now.Add(-1)
+	}
+	io.WriteString(w, `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"s"}]`)
+}
+
+func TestSlowLoginsGetFewHandshakesAtOnce(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		logins := newWorkerPool("/meta/handshake", 200*time.Millisecond)
+		b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", logins.ServeHTTP))
+		if took := b.handshakeTogether(200, nil); took > 21*time.Second || logins.most.Load() > 20 {
+			t.Errorf("all were in after %v, with up to %d handshakes at once; the server needs 20 s", took, logins.most.Load())
+		}
+		if b.scrape("answered_total", "reason=server_busy") == 0 {
+			t.Error("no handshake was refused, although none may wait for 20 s")
+		}
+		if limit := b.scrape("comet_handshake_limit"); limit < 2 || limit > 8 {
+			t.Errorf("the metric says that the limit is %v", limit)
+		}
+	})
+}
+
+func TestSubscribesGoBeforeFurtherHandshakes(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		testenv.Network(t).SetLatency(time.Millisecond)
+		subscribes := newWorkerPool("/meta/subscribe", 50*time.Millisecond)
+		b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", subscribes.ServeHTTP))
+		b.handshakeTogether(200, func(client int) {
+			b.post(`[{"id":"2","channel":"/meta/subscribe","clientId":"s","subscription":"/x"}]`, fromClient(client))
+		})
+		if most := subscribes.most.Load(); most > 100 {
+			t.Errorf("%d subscribes were waiting at the server", most)
+		}
+	})
+}
+
+// holdPolls has n clients poll at a server that holds their polls, until the server dies.
+func holdPolls(t *testing.T, cfg Config, n int) (b *testBalancer, kill func()) {
+	t.Helper()
+	dead, die := context.WithCancel(t.Context())
+	victim := newFakeComet(t, "victim", func(w http.ResponseWriter, r *http.Request) {
+		if !sleep.For(dead, time.Hour) {
+			panic(http.ErrAbortHandler)
+		}
+	})
+	b = startWithComets(t, cfg, victim, newFakeComet(t, "survivor", answerOK))
+	var polls sync.WaitGroup
+	for i := range n {
+		polls.Go(func() { b.do(http.MethodPost, "/cometd", connectBody("1", fmt.Sprint("s", i)), b.cookieOf(victim)) })
+	}
+	b.until("the polls are held", func() bool { return b.comet(victim).Load.Held.Load() == int64(n) })
+	time.Sleep(2 * time.Second)
+	return b, func() {
+		die()
+		victim.kill()
+		polls.Wait()
+		b.untilState(victim, lifecycle.Down)
+	}
+}
+
+func TestOnlyLostSessionsReturnBeyondTheDefaultRate(t *testing.T) {
+	const lost = 600
+	for name, c := range map[string]struct {
+		rate, handshakes int
+		after            time.Duration
+		least, most      time.Duration
+	}{
+		"those that were lost":   {handshakes: lost, most: 50 * time.Millisecond},
+		"and a flood":            {handshakes: lost + 1000, least: 1700 * time.Millisecond, most: 2 * time.Second},
+		"a flood much later":     {handshakes: lost, after: returnTime, least: 900 * time.Millisecond, most: 2 * time.Second},
+		"at the operator's rate": {rate: defaultHandshakeRate, handshakes: lost, least: 900 * time.Millisecond, most: 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				cfg := crowdConfig()
+				cfg.HandshakeRate = c.rate
+				cfg.CheckInterval = time.Second
+				b, kill := holdPolls(t, cfg, lost)
+				kill()
+				time.Sleep(c.after)
+				if took := b.handshakeTogether(c.handshakes, nil); took < c.least || took > c.most {
+					t.Errorf("%d handshakes took %v, want %v to %v", c.handshakes, took, c.least, c.most)
+				}
+			})
+		})
+	}
+}
+
+// This also runs on real sockets, where the handshakes wait in the event loops.
+func TestWaitingHandshakesLeaveAServerThatDrains(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		answer := make(chan struct{})
+		hanging := newFakeComet(t, "hanging", func(w http.ResponseWriter, r *http.Request) {
+			<-answer
+			answerOK(w, r)
+		})
+		other := newFakeComet(t, "other", answerOK)
+		cfg := crowdConfig()
+		cfg.Keys = Keys{Cookie: true}
+		b := startWithComets(t, cfg, hanging, other)
+		const clients = 20
+		var all sync.WaitGroup
+		for i := range clients {
+			all.Go(func() { b.post(handshakeMessage, fromClient(i), b.cookieOf(hanging)) })
+		}
+		b.until("each has a place or waits for one", func() bool { return hanging.requests()+b.numWaiting() == clients })
+		if b.numWaiting() == 0 {
+			t.Error("all have a place")
+		}
+		b.drain(hanging)
+		b.until("those that waited have gone to the other", func() bool { return hanging.requests()+other.requests() == clients })
+		if other.requests() == 0 {
+			t.Error("the other server has got no handshake")
+		}
+		close(answer)
+		all.Wait()
+	})
+}
