@@ -17,6 +17,10 @@
 // takes that many pairs: in each, every proxy in turn is started for each kind of run, and the
 // ratios are those of the same pair.
 //
+// And their latencies, in short windows that alternate:
+//
+//	HALLEY_LATENCY=5 go test -tags e2e ./e2e/bench -run 'TestLatency$' -v -timeout 30m
+//
 // And what subscribers that behave like Halley's browser client cost a comet and a balancer:
 //
 //	HALLEY_PUSH=5 go test -tags e2e ./e2e/bench -run 'TestPush$' -v -timeout 30m

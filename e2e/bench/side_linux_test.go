@@ -42,7 +42,7 @@ func TestSideBySide(t *testing.T) {
 		for _, k := range kinds {
 			for _, p := range all {
 				t.Run(fmt.Sprintf("%d/%s/%s", pair+1, k.name, p.column), func(t *testing.T) {
-					figures := k.measure(t, p, inFull.part(part), tab)
+					figures := k.measure(t, p, inFull.part(part))
 					t.Logf("%v", figures) // in case that the table is never reached
 					tab.add(pair, p.column, figures)
 				})

@@ -15,14 +15,13 @@ import (
 // extent says how much is measured.
 type extent struct {
 	warm, requests int           // of each closed loop
-	open           time.Duration // of the open loop
 	clients        int           // polls, and tunnels
 	settle         time.Duration // before memory is read
 	messages       int
 	handshakes     int // of each sort
 }
 
-var inFull = extent{warm: 20_000, requests: 100_000, open: 10 * time.Second, clients: 9000, settle: 8 * time.Second, messages: 100_000, handshakes: 4000}
+var inFull = extent{warm: 20_000, requests: 100_000, clients: 9000, settle: 8 * time.Second, messages: 100_000, handshakes: 4000}
 
 // part is as many times less, for a machine that is slow or busy.
 func (e extent) part(times int) extent {
@@ -34,7 +33,7 @@ func (e extent) part(times int) extent {
 
 // inSmall shows that everything works.
 func inSmall() extent {
-	return extent{warm: 300, requests: 1000, open: 300 * time.Millisecond, clients: testenv.Clients(300), messages: 1000, handshakes: 100}
+	return extent{warm: 300, requests: 1000, clients: testenv.Clients(300), messages: 1000, handshakes: 100}
 }
 
 // runTime bounds each single run; none should come near it.
@@ -46,16 +45,14 @@ type sideKind struct {
 	measure measurement
 }
 
-type measurement func(t *testing.T, p proxy, e extent, tab *sideTable) map[string]float64
+type measurement func(t *testing.T, p proxy, e extent) map[string]float64
 
 var sideKinds = []sideKind{
 	{"requests", measureRequests},
-	{"open", measureOpen},
 	{"polls", measurePolls},
 	{"tunnels", measureTunnels},
 	{"messages", measureMessages},
 	{"tls-requests", overTLS(measureRequests)},
-	{"tls-open", overTLS(measureOpen)},
 	{"tls-polls", overTLS(measurePolls)},
 	{"tls-tunnels", overTLS(measureTunnels)},
 	{"tls-handshakes", overTLS(measureHandshakes)},
@@ -66,10 +63,10 @@ const tlsRow = "tls-"
 
 // overTLS measures the same with clients that speak TLS.
 func overTLS(m measurement) measurement {
-	return func(t *testing.T, p proxy, e extent, tab *sideTable) map[string]float64 {
+	return func(t *testing.T, p proxy, e extent) map[string]float64 {
 		p.secure = true
 		figures := map[string]float64{}
-		for id, value := range m(t, p, e, tab) {
+		for id, value := range m(t, p, e) {
 			figures[tlsRow+id] = value
 		}
 		return figures
@@ -88,10 +85,8 @@ var sideRows = []sideRow{
 	{id: "cpu64", text: "the same, 64 connections: s", format: "%.2f", timesHAProxy: 1.25},
 	{id: "cpu256", text: "the same, 256 connections: s", format: "%.2f", timesHAProxy: 1.25},
 	{id: "rate16", text: "requests per second, 16 connections, all on the same processors", format: "%.0f"},
-	{id: saturation, text: "the same, 64 connections", format: "%.0f"},
+	{id: "rate64", text: "the same, 64 connections", format: "%.0f"},
 	{id: "rate256", text: "the same, 256 connections", format: "%.0f"},
-	{id: "p50", text: "latency at half of HAProxy's requests per second, p50: ms", format: "%.2f"},
-	{id: "p99", text: "the same, p99: ms", format: "%.2f", timesHAProxy: 1.5},
 	{id: "poll", text: "resident memory of a held poll, 9,000 of them: KiB", format: "%.1f", atMost: 4.6},
 	{id: "wave", text: "the same after three waves: KiB", format: "%.1f", atMost: 5},
 	{id: "pollfiles", text: "file descriptors of a held poll", format: "%.2f"},
@@ -102,8 +97,6 @@ var sideRows = []sideRow{
 	{id: "tls-cpu16", text: "over TLS, CPU of 100,000 requests, 16 connections: s", format: "%.2f", timesHAProxy: 1.1},
 	{id: "tls-cpu64", text: "the same, 64 connections: s", format: "%.2f", timesHAProxy: 1.1},
 	{id: "tls-cpu256", text: "the same, 256 connections: s", format: "%.2f", timesHAProxy: 1.1},
-	{id: "tls-p50", text: "over TLS, latency at half of HAProxy's requests per second, p50: ms", format: "%.2f"},
-	{id: "tls-p99", text: "the same, p99: ms", format: "%.2f", timesHAProxy: 1.5},
 	{id: "tls-poll", text: "over TLS, resident memory of a held poll: KiB", format: "%.1f", atMost: 12},
 	{id: "tls-wave", text: "the same after three waves: KiB", format: "%.1f", atMost: 12},
 	{id: "tls-tunnel", text: "over TLS, resident memory of an idle WebSocket tunnel: KiB", format: "%.1f", atMost: 12},
@@ -112,10 +105,7 @@ var sideRows = []sideRow{
 	{id: "tls-resumed", text: "the same, of resumed sessions: s", format: "%.2f", timesHAProxy: 1},
 }
 
-// saturation is the row whose HAProxy figure gives the rate of the open loop.
-const saturation = "rate64"
-
-func measureRequests(t *testing.T, p proxy, e extent, _ *sideTable) map[string]float64 {
+func measureRequests(t *testing.T, p proxy, e extent) map[string]float64 {
 	s := setUp(t, p)
 	defer s.close()
 	posts := s.publishes()
@@ -137,27 +127,6 @@ func measureRequests(t *testing.T, p proxy, e extent, _ *sideTable) map[string]f
 	return figures
 }
 
-// measureOpen sends half as many requests as HAProxy managed in the first pair, on 64 connections.
-func measureOpen(t *testing.T, p proxy, e extent, tab *sideTable) map[string]float64 {
-	rate := tab.half(p.secure)
-	if rate == 0 {
-		t.Skip("skipped: HAProxy's rate is not known")
-	}
-	s := setUp(t, p)
-	defer s.close()
-	posts := s.publishes()
-	c := s.dial(64)
-	if _, err := c.Closed(posts, e.warm, runTime); err != nil {
-		t.Fatal(err)
-	}
-	latencies, err := c.Open(posts, rate, e.open)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ms := func(q float64) float64 { return float64(latencies.ValueAtQuantile(q)) / 1e6 }
-	return map[string]float64{"p50": ms(50), "p99": ms(99)}
-}
-
 // each is by how much something grew, for each client, in KiB.
 func each(before, after int64, clients int) float64 {
 	return float64(after-before) / 1024 / float64(clients)
@@ -166,7 +135,7 @@ func each(before, after int64, clients int) float64 {
 // rest lets what was freed be freed, the same time for all.
 func rest(d time.Duration) { <-time.After(d) }
 
-func measurePolls(t *testing.T, p proxy, e extent, _ *sideTable) map[string]float64 {
+func measurePolls(t *testing.T, p proxy, e extent) map[string]float64 {
 	s := setUp(t, p)
 	defer s.close()
 	rest(e.settle)
@@ -234,7 +203,7 @@ func (s *stage) waiting(stay func() error, held, tunnels int) {
 	})
 }
 
-func measureTunnels(t *testing.T, p proxy, e extent, _ *sideTable) map[string]float64 {
+func measureTunnels(t *testing.T, p proxy, e extent) map[string]float64 {
 	s := setUp(t, p)
 	defer s.close()
 	rest(e.settle)
@@ -258,7 +227,7 @@ func measureTunnels(t *testing.T, p proxy, e extent, _ *sideTable) map[string]fl
 	}
 }
 
-func measureMessages(t *testing.T, p proxy, e extent, _ *sideTable) map[string]float64 {
+func measureMessages(t *testing.T, p proxy, e extent) map[string]float64 {
 	s := setUp(t, p)
 	defer s.close()
 	c := s.dial(64)
@@ -276,7 +245,7 @@ func measureMessages(t *testing.T, p proxy, e extent, _ *sideTable) map[string]f
 }
 
 // measureHandshakes makes new connections, of which each has one request answered.
-func measureHandshakes(t *testing.T, p proxy, e extent, _ *sideTable) map[string]float64 {
+func measureHandshakes(t *testing.T, p proxy, e extent) map[string]float64 {
 	const atOnce = 100
 	s := setUp(t, p)
 	defer s.close()

@@ -16,7 +16,7 @@ func TestSmallSideRuns(t *testing.T) {
 	tab := newSideTable(all)
 	for _, k := range sideKinds {
 		for _, p := range all {
-			t.Run(k.name+"/"+p.column, func(t *testing.T) { tab.add(0, p.column, k.measure(t, p, inSmall(), tab)) })
+			t.Run(k.name+"/"+p.column, func(t *testing.T) { tab.add(0, p.column, k.measure(t, p, inSmall())) })
 		}
 	}
 	t.Logf("\n%s", tab)
@@ -35,4 +35,9 @@ func TestSmallSideRuns(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestSmallLatencyRuns is a few windows of TestLatency. It asserts no figure.
+func TestSmallLatencyRuns(t *testing.T) {
+	t.Logf("\n%s", measureLatencies(t, 1, 3, inSmall().warm))
 }

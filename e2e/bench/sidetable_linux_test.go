@@ -47,18 +47,6 @@ func (tab *sideTable) add(pair int, column string, figures map[string]float64) {
 	}
 }
 
-// half is half of the rate that HAProxy managed in the first pair, over TLS or without.
-func (tab *sideTable) half(secure bool) float64 {
-	id := saturation
-	if secure {
-		id = tlsRow + id
-	}
-	if all := tab.figures[id][tab.haproxy]; len(all) > 0 {
-		return all[0].value / 2
-	}
-	return 0
-}
-
 // ratios are the first column's figures to those of another column, pair by pair.
 func (tab *sideTable) ratios(id, column string) []float64 {
 	var all []float64
@@ -147,7 +135,7 @@ func TestSideTable(t *testing.T) {
 	tab := newSideTable([]proxy{{column: ourColumn}, {column: "HAProxy 2.6.12"}, {column: "nginx 1.22.1"}})
 	for pair, v := range [][3]float64{{2, 1, 4}, {3, 3, 3}, {6, 4, 12}} {
 		for i, c := range tab.columns {
-			tab.add(pair, c, map[string]float64{"cpu16": v[i], "poll": v[i], saturation: 1000 * v[i]})
+			tab.add(pair, c, map[string]float64{"cpu16": v[i], "poll": v[i]})
 		}
 	}
 	tab.add(0, ourColumn, map[string]float64{"tunnelfiles": 2.003, "echoed": 12})
@@ -162,8 +150,5 @@ func TestSideTable(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
-	}
-	if tab.half(false) != 500 || tab.half(true) != 0 {
-		t.Errorf("half of HAProxy's first rate is %v, and %v over TLS", tab.half(false), tab.half(true))
 	}
 }
