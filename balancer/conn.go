@@ -11,11 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 	"github.com/halleycomet/halley/internal/web/clientip"
-	"github.com/valyala/fasthttp"
 )
 
 // connSet tracks client connections, including those hijacked for a WebSocket, which fasthttp forgets and
@@ -162,6 +163,7 @@ type clientConn struct {
 	kernelSocket
 	clients             *connSet
 	proxiedAddr         net.Addr    // client address reported by a proxy; nil means the peer's
+	peer                netip.Addr  // the IP of RemoteAddr, if an event loop has found it out
 	sentData            atomic.Bool // the client has sent data
 	readyDuringShutdown atomic.Bool // the handshake finished during shutdown, so a request is on its way
 	sawEOF              atomic.Bool
@@ -331,6 +333,14 @@ func clientConnOf(conn net.Conn) *clientConn {
 		return c.raw
 	}
 	return nil
+}
+
+// peerOf returns the IP of a request's RemoteAddr.
+func peerOf(ctx *fasthttp.RequestCtx) netip.Addr {
+	if c := clientConnOf(ctx.Conn()); c != nil && c.peer.IsValid() {
+		return c.peer
+	}
+	return ipOf(ctx.RemoteAddr())
 }
 
 // ipOf returns the normalized IP of a TCP address, or 0.0.0.0 for any other address.

@@ -28,17 +28,16 @@ func asTCP(conn net.Conn) (tcpConn, bool) {
 	return nil, false
 }
 
-// kernelSocket is the connection of the kernel, or nil for a simulated one, which never reaches an event loop.
-// A clientConn embeds it one level below its tcpConn. So it supplies only the remaining methods, such as SetKeepAlive,
-// which a program's own handler may look for.
+// kernelSocket is the connection if that is a *net.TCPConn, and otherwise nil. A clientConn embeds it one level below its
+// tcpConn. So it supplies only the remaining methods, such as SetKeepAlive, which a program's own handler may look for.
 type kernelSocket struct{ *net.TCPConn }
 
 // SyscallConn implements [syscall.Conn].
-func (s kernelSocket) SyscallConn() (syscall.RawConn, error) {
-	if s.TCPConn == nil {
-		return nil, errors.ErrUnsupported
+func (c *clientConn) SyscallConn() (syscall.RawConn, error) {
+	if socket := plainTCP(c); socket != nil {
+		return socket.SyscallConn()
 	}
-	return s.TCPConn.SyscallConn()
+	return nil, errors.ErrUnsupported
 }
 
 func newClientConn(tcp tcpConn, clients *connSet) *clientConn {

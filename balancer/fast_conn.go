@@ -188,18 +188,31 @@ func (c *fastConn) becomeIdle() {
 func (c *fastConn) handToServer(why exitReason, h *handoff) {
 	l := c.loop
 	l.path.metrics.exits[why].Inc()
-	conn, err := c.sock.Release()
-	tcp, ok := conn.(*net.TCPConn)
+	conn := c.releaseSocket(why)
 	c.request = nil
 	c.unlink()
-	if err != nil || !ok {
+	if conn == nil {
 		h.releasePriorAttempt()
 		c.slot.release()
 		l.path.clients.Add(-1)
 		return
 	}
-	l.submitToServer(clientSocket{TCPConn: tcp, slot: c.slot, proxiedAddr: c.proxiedAddr, tls: c.tls}, h)
+	l.submitToServer(clientSocket{Conn: conn, slot: c.slot, proxiedAddr: c.proxiedAddr, peer: c.peer, tls: c.tls}, h)
 	l.path.clients.Add(-1) // only after the server has counted the connection
+}
+
+// releaseSocket takes the connection out of the loop, or returns nil if that fails. A request that is not yet known to be for
+// Bayeux may reach a program's own handler, which expects all methods of a *net.TCPConn.
+func (c *fastConn) releaseSocket(why exitReason) eventloop.Conn {
+	isUnparsed := why == exitOther || why == exitPipelined || why == exitLarge || why == exitLate
+	if isUnparsed {
+		conn, _ := c.sock.Release() // it has closed the connection after an error
+		return plainTCP(conn)
+	}
+	if bare := c.sock.ReleaseBare(); bare != nil {
+		return bare
+	}
+	return nil
 }
 
 // close ends the connection, if it is still on the fast path.

@@ -67,9 +67,10 @@ func (fp *fastPath) adoptConn(accepted net.Conn) bool {
 
 // clientSocket is the connection of a client on its way between the server and an event loop.
 type clientSocket struct {
-	*net.TCPConn
+	eventloop.Conn
 	slot        *connSlot
 	proxiedAddr net.Addr   // client address reported by a proxy; nil: use the peer's address
+	peer        netip.Addr // the result of clientAddr, or zero if that is not known yet
 	tls         *clientTLS // nil: plain TCP
 
 	detached         *webSocket // set if this is a WebSocket that has lost its comet
@@ -79,7 +80,7 @@ type clientSocket struct {
 }
 
 func (c *clientConn) toClientSocket() clientSocket {
-	s := clientSocket{TCPConn: c.TCPConn, slot: c.slot, proxiedAddr: c.proxiedAddr}
+	s := clientSocket{Conn: plainTCP(c), slot: c.slot, proxiedAddr: c.proxiedAddr, peer: c.peer}
 	if c.tls != nil {
 		s.tls = c.tls.clientTLS
 	}
@@ -311,7 +312,7 @@ func (l *fastLoop) registerConn(s clientSocket, sentData bool, p *parkedRequest)
 		l.path.clients.Add(-1)
 		return
 	}
-	if err := l.events.Adopt(&c.sock, s.TCPConn, c); err != nil && s.detached != nil {
+	if err := l.events.Adopt(&c.sock, s.Conn, c); err != nil && s.detached != nil {
 		s.Close() // the HTTP server cannot handle WebSocket frames
 		s.slot.release()
 		l.path.clients.Add(-1)
@@ -355,7 +356,10 @@ func (l *fastLoop) closeMatching(which func(*fastConn) bool) {
 
 // clientAddr returns the client address reported by a proxy, or else the socket's remote address.
 func (s clientSocket) clientAddr() netip.Addr {
-	if s.proxiedAddr != nil {
+	switch {
+	case s.peer.IsValid():
+		return s.peer
+	case s.proxiedAddr != nil:
 		return ipOf(s.proxiedAddr)
 	}
 	return ipOf(s.RemoteAddr())
@@ -364,8 +368,9 @@ func (s clientSocket) clientAddr() netip.Addr {
 // submitToServer gives a connection to the server, for the request that has begun on it.
 func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
 	h.loop, h.rawRequest = l, h.unread
-	c := newClientConn(s.TCPConn, l.b.clients)
+	c := newClientConn(s.Conn, l.b.clients)
 	c.proxiedAddr = s.proxiedAddr
+	c.peer = s.peer
 	c.slot = s.slot
 	c.handoff = h
 	if s.tls != nil {

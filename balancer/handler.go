@@ -139,9 +139,11 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	rq := &request{ctx: ctx, wait: takeWaitState(ctx)}
 	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordPage}
-	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), ipOf(ctx.RemoteAddr()), ctx.IsTLS())
+	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), peerOf(ctx), ctx.IsTLS())
 	rq.readPinAndRoute(&ctx.Request.Header)
-	rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
+	if rq.conf.CometProxyProtocol != upstream.ProxyOff { // each address may cost a system call
+		rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
+	}
 	if c, ok := ctx.Conn().(*tlsConn); ok {
 		rq.head.Subject = c.subject
 	}

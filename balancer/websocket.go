@@ -97,7 +97,7 @@ func (m *recentMoves) allow(now time.Time) bool {
 func (b *Balancer) isMovableUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	c := clientConnOf(ctx.Conn())
-	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && c.TCPConn != nil
+	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && plainTCP(c) != nil
 	return canWaitInLoop && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
 

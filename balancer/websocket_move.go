@@ -152,14 +152,9 @@ func (s *webSocket) AwaitsConnect() bool { return s.dialogue.AwaitsConnect() }
 func (s *webSocket) Pong() []byte { return s.dialogue.Pong() }
 
 // TakeClient implements tunnel.Mover.
-func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
+func (s *webSocket) TakeClient(client eventloop.Conn, unread []byte) {
 	s.owner.clientMoved = true
-	tcp, ok := client.(*net.TCPConn)
-	if !ok {
-		client.Close()
-		return
-	}
-	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.retain(), proxiedAddr: s.proxiedAddr, tls: s.tls, detached: s, unread: unread}
+	at := clientSocket{Conn: client, slot: s.owner.slot.retain(), proxiedAddr: s.proxiedAddr, tls: s.tls, detached: s, unread: unread}
 	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
 	firstFrames := s.firstFrames

@@ -147,7 +147,7 @@ func (b *Balancer) tunnelSides(client net.Conn, w *upstream.Conn) tunnel.Sides {
 	}
 	c := clientConnOf(client)
 	if c != nil && c.tls != nil && w.Upload == nil {
-		s.ClientSocket, s.ClientTLS = c.TCPConn, c.tls.TLS
+		s.ClientSocket, s.ClientTLS = plainTCP(c), c.tls.TLS
 	}
 	s.OnAdopted = func() func() {
 		if c != nil {
@@ -277,18 +277,19 @@ func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {
 }
 
 // plainTCP returns the socket of conn, or nil if conn adds a layer such as TLS.
-func plainTCP(conn net.Conn) *net.TCPConn {
+func plainTCP(conn net.Conn) eventloop.Conn {
 	switch c := conn.(type) {
 	case *net.TCPConn:
 		return c
 	case *clientConn:
-		return c.TCPConn
+		socket, _ := c.tcpConn.(eventloop.Conn) // a simulated connection is none
+		return socket
 	}
 	return nil
 }
 
 // underlyingTCP returns the socket of a connection to a comet, with or without TLS, or nil if it has none.
-func underlyingTCP(conn net.Conn) *net.TCPConn {
+func underlyingTCP(conn net.Conn) eventloop.Conn {
 	if layer, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		return underlyingTCP(layer.NetConn())
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -30,6 +31,7 @@ var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
 
 // readAvailable is the reader of a parked socket: it reads until nothing is there.
 func (k *socket) readAvailable() {
+	workerpool.GrowStack()
 	buf := readBuffers.Get().(*[readChunk]byte)
 	for more := true; more; {
 		n, err := k.polled.TryRead(buf[:])

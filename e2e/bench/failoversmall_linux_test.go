@@ -23,6 +23,7 @@ func TestSmallStormsRun(t *testing.T) {
 	small := slices.Clone(storms)
 	for i := range small {
 		small[i].clients = 100
+		small[i].age = time.Second
 		small[i].watch = 2 * time.Second
 	}
 	t.Logf("\n%s", measureStorms(t, 1, small))

@@ -24,16 +24,20 @@ type storm struct {
 	transport  string
 	isSecure   bool
 	killsProxy bool          // otherwise one of the three comets is killed
+	age        time.Duration // of the sessions at the kill
 	watch      time.Duration // all clients must be back within this time
 }
 
+// settled is an age at which the balancer no longer suspects a polling client of losing each new session.
+const settled = 9 * time.Second
+
 var storms = []storm{
-	{name: "websocket", text: "WebSockets", clients: 8000, transport: "websocket", watch: 4 * time.Second},
-	{name: "polling", text: "long-polling clients", clients: 8000, transport: "long-polling", watch: 4 * time.Second},
-	{name: "few-websocket", text: "WebSockets", clients: 800, transport: "websocket", watch: 2 * time.Second},
-	{name: "few-polling", text: "long-polling clients", clients: 800, transport: "long-polling", watch: 2 * time.Second},
-	{name: "tls", text: "clients over TLS", clients: 1000, transport: "mixed", isSecure: true, watch: 2 * time.Second},
-	{name: "proxy", text: "WebSockets, the proxy is killed", clients: 8000, transport: "websocket", killsProxy: true, watch: 6 * time.Second},
+	{name: "websocket", text: "WebSockets", clients: 8000, transport: "websocket", age: time.Second, watch: 4 * time.Second},
+	{name: "polling", text: "long-polling clients", clients: 8000, transport: "long-polling", age: settled, watch: 4 * time.Second},
+	{name: "few-websocket", text: "WebSockets", clients: 800, transport: "websocket", age: time.Second, watch: 2 * time.Second},
+	{name: "few-polling", text: "long-polling clients", clients: 800, transport: "long-polling", age: settled, watch: 2 * time.Second},
+	{name: "tls", text: "clients over TLS", clients: 1000, transport: "mixed", isSecure: true, age: settled, watch: 2 * time.Second},
+	{name: "proxy", text: "WebSockets, the proxy is killed", clients: 8000, transport: "websocket", killsProxy: true, age: time.Second, watch: 6 * time.Second},
 }
 
 // rows are the storm's rows of the table.

@@ -98,7 +98,7 @@ func (s storm) startClients(t *testing.T, url, certificate string) (awaitFault f
 	}
 	args := []string{
 		"chaos", "--json", url, "--clients", strconv.Itoa(s.clients), "--transport", s.transport, "--rooms", "100", "--rate", "10", "--arrivals", "0",
-		"--settle", "1s", "--duration", (2*s.watch + 3*time.Second/2).String(), "--at", "1s : < " + pipe,
+		"--settle", "1s", "--duration", (s.age + 2*s.watch + time.Second/2).String(), "--at", s.age.String() + " : < " + pipe,
 	}
 	if certificate != "" {
 		args = append(args, "--ca-file", authorityOf(certificate))

@@ -3,9 +3,12 @@ package eventloop
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -119,3 +122,13 @@ func (l *Loop) Scratch() []byte { return l.scratch }
 
 // Now returns the time at which the loop last woke, which is accurate enough for deadlines.
 func (l *Loop) Now() time.Time { return l.now }
+
+// Conn is a TCP connection of the kernel, which a loop can adopt: a [*net.TCPConn] or a [*BareConn].
+type Conn interface {
+	net.Conn
+	syscall.Conn
+	io.ReaderFrom
+	io.WriterTo
+	CloseWrite() error
+	SetLinger(seconds int) error
+}

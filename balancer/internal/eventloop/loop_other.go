@@ -35,7 +35,7 @@ func (l *Loop) setAlarm(time.Duration) {}
 func (l *Loop) ConsistencyCheck() error { return nil }
 
 // Adopt fails.
-func (l *Loop) Adopt(*Socket, *net.TCPConn, Handler) error { return ErrNoLoop }
+func (l *Loop) Adopt(*Socket, Conn, Handler) error { return ErrNoLoop }
 
 // Dial fails.
 func (l *Loop) Dial(*Socket, netip.AddrPort, func(uintptr, netip.Addr) error, Handler) error {
@@ -100,6 +100,12 @@ func (s *Socket) Abort() {}
 
 // Release fails.
 func (s *Socket) Release() (net.Conn, error) { return nil, net.ErrClosed }
+
+// BareConn does not exist on this system.
+type BareConn struct{ Conn }
+
+// ReleaseBare fails.
+func (s *Socket) ReleaseBare() *BareConn { return nil }
 
 // TLS is a connection that speaks TLS.
 type TLS struct{ *tls.Conn }

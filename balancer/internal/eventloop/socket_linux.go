@@ -33,11 +33,14 @@ type Socket struct {
 	due        time.Duration
 }
 
-// Adopt moves a connection from the Go runtime into the loop: it duplicates the descriptor and closes
-// conn. The Close method of any wrapper around conn is not called. On failure, conn is unchanged.
-func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
+// Adopt moves a connection into the loop, and leaves conn closed. The Close method of any wrapper around conn is not
+// called. On failure, conn is unchanged.
+func (l *Loop) Adopt(s *Socket, conn Conn, h Handler) error {
 	if l.file == nil {
 		return ErrNoLoop
+	}
+	if bare, ok := conn.(*BareConn); ok && l.adoptBare(s, bare, h) {
+		return nil
 	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -64,6 +67,19 @@ func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
 	conn.Close()
 	l.reserve.fill()
 	return nil
+}
+
+// adoptBare takes the descriptor of a connection that has never had to wait, and reports whether that was possible.
+func (l *Loop) adoptBare(s *Socket, conn *BareConn, h Handler) bool {
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	*s = Socket{loop: l, handler: h, fd: conn.fd}
+	if conn.fd < 0 || l.register(s) != nil {
+		s.loop = nil
+		return false
+	}
+	conn.fd = -1
+	return true
 }
 
 // Dial starts connecting and does not wait. The handler gets Writable on success, or Hangup on failure
@@ -271,10 +287,7 @@ func (s *Socket) Release() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	l := s.loop
-	s.unregister()
-	_ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, s.fd, nil) // cannot fail: the socket is registered
-	file := os.NewFile(uintptr(s.fd), "")
-	s.fd = -1
+	file := os.NewFile(uintptr(s.leaveLoop()), "")
 	conn, err := net.FileConn(file) // duplicates the descriptor
 	for isOutOfFiles(err) && l.reserve.release() {
 		conn, err = net.FileConn(file)
@@ -285,6 +298,15 @@ func (s *Socket) Release() (net.Conn, error) {
 		return nil, fmt.Errorf("eventloop: release: %w", err)
 	}
 	return conn, nil
+}
+
+// leaveLoop closes the Socket, and returns its descriptor, which stays open.
+func (s *Socket) leaveLoop() (fd int) {
+	_ = unix.EpollCtl(s.loop.epoll, unix.EPOLL_CTL_DEL, s.fd, nil) // cannot fail: the socket is registered
+	s.unregister()
+	fd = s.fd
+	s.fd = -1
+	return fd
 }
 
 func (s *Socket) unregister() {

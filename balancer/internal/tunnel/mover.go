@@ -1,9 +1,9 @@
 package tunnel
 
 import (
-	"net"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
@@ -28,7 +28,7 @@ type Mover interface {
 	Pong() []byte
 	// TakeClient takes over the connection of a client that continues, and the bytes that were read from it and not given
 	// to FromClient. The tunnel then ends.
-	TakeClient(client net.Conn, unread []byte)
+	TakeClient(client eventloop.Conn, unread []byte)
 }
 
 // Verdict is a Mover's decision about some bytes.
@@ -152,8 +152,7 @@ func (r *relay) startMove(last []byte) bool {
 func (r *relay) releaseClient() bool {
 	socket := &r.asLoopDriver().client
 	unread := socket.TakeBack()
-	client, err := socket.Release()
-	if err == nil {
+	if client := socket.ReleaseBare(); client != nil {
 		r.mover.TakeClient(client, unread)
 	}
 	r.closeBoth()

@@ -13,7 +13,7 @@ type Sides struct {
 
 	// The sockets underlying Client and Comet, for a loop to take over. If either is nil, goroutines carry
 	// the tunnel.
-	ClientSocket, CometSocket *net.TCPConn
+	ClientSocket, CometSocket eventloop.Conn
 	// The TLS connections over these sockets, or nil for plain TCP.
 	ClientTLS, CometTLS *eventloop.TLS
 	// Mover lets the client continue with another comet. If it is nil, the client's WebSocket ends with

@@ -152,6 +152,7 @@ type Worker struct {
 func (p *Pool) runWorker() {
 	defer p.removeWorker()
 	w := &Worker{pool: p}
+	GrowStack()
 	for !w.blocked {
 		t := p.nextTask()
 		if t == nil {
@@ -159,6 +160,17 @@ func (p *Pool) runWorker() {
 		}
 		t.Run(w)
 	}
+}
+
+// GrowStack gives a new goroutine the 16 KiB of stack that a request needs. Growing it later, step by step and with many frames
+// to adjust, takes as long as parsing the request.
+func GrowStack() { useStack(0) }
+
+//go:noinline
+func useStack(at int) byte {
+	var room [12 << 10]byte
+	room[at] = 1
+	return room[len(room)-1-at]
 }
 
 // Blocking is called by a task that is about to wait for something, so that the next
