@@ -83,6 +83,32 @@ func (a *admission) expectReturns(n int64) {
 	a.returnUntil = now + int64(returnTime)
 }
 
+// expectsReturn reports whether takeReturn is likely to succeed.
+func (a *admission) expectsReturn(conf *Config) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.expectsReturnLocked(conf)
+}
+
+func (a *admission) expectsReturnLocked(conf *Config) bool {
+	return conf.HandshakeRate == 0 && a.returning > 0 && a.now() < a.returnUntil
+}
+
+// takeReturn admits a handshake as one of those that are expected, if any is left.
+func (a *admission) takeReturn(conf *Config) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.takeReturnLocked(conf)
+}
+
+func (a *admission) takeReturnLocked(conf *Config) bool {
+	isExpected := a.expectsReturnLocked(conf)
+	if isExpected {
+		a.returning--
+	}
+	return isExpected
+}
+
 // undoReturn is for a returning client that was refused after all, and so comes again.
 func (a *admission) undoReturn() {
 	a.mu.Lock()
@@ -111,8 +137,7 @@ func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int,
 		}
 		wait = after
 	}
-	if conf.HandshakeRate == 0 && a.returning > 0 && now < a.returnUntil {
-		a.returning--
+	if a.takeReturnLocked(conf) {
 		return handshakeTurn{after: wait, isReturn: true}
 	}
 	rate := time.Duration(conf.handshakeRate() * max(1, accepting))

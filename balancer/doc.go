@@ -119,7 +119,8 @@
 // # Limits
 //
 // The rate of new sessions is limited (admission, balancer/internal/ratelimit). Handshake messages and WebSocket
-// upgrades both count as new sessions. connLimiter counts connections. Each connection has a slot, which moves with the
+// upgrades both count as new sessions. Each then needs a place among the handshakes in progress at its comet
+// (admission_place.go, balancer/internal/concurrency). connLimiter counts connections. Each connection has a slot, which moves with the
 // connection from the server to the fast path to a tunnel, and is released by its last holder.
 //
 // # Fast path
@@ -138,7 +139,7 @@
 // [Balancer.ServeHandler] and a handler of your own, it is not used.
 //
 // A request that cannot be served yet, such as a handshake while there is no comet, returns to the fast path once the
-// handler has found that out, and waits there (fast_handoff.go).
+// handler has found that out, and waits there (fast_handoff.go). The clients of a dead comet skip that first visit (fast_return.go).
 //
 // A poll on the fast path takes two sockets, about half a kilobyte, and a copy of its request in case it has to be
 // repeated. The fast path keeps the order of an answer's headers. In answers through the handler, the headers that fasthttp
@@ -169,6 +170,7 @@
 // Whatever is on the fast path belongs to the goroutine of its event loop, and needs no lock for a request. The locks are
 //
 //	permit.Limiter.mu             the queue for a comet; not taken while the queue is empty
+//	concurrency.Limiter.mu        the handshakes in progress at one comet, and their queue
 //	upstream.Pool.mu              the connections to one comet
 //	upload.mu                     the deadlines of one upload
 //	sticktable.Table.mu           the learned sessions

@@ -30,6 +30,9 @@ func (c *fastConn) handleRequest(data []byte) {
 		}
 		c.request = append(make([]byte, 0, len(data)), data...)
 		return
+	case exitHandshake:
+		c.handOverHandshake(data)
+		return
 	default:
 		c.handToServer(exit, &handoff{unread: cloneExact(data)})
 		return

@@ -41,7 +41,7 @@ func TestPanic(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK))
-		b.admission = nil // using it panics
+		b.admission.clock = nil // admitting a handshake panics
 		if got := b.post(handshakeBody); got.status != http.StatusInternalServerError || !strings.Contains(got.header.Get("Content-Type"), "text/plain") {
 			t.Errorf("%d %s", got.status, got.body)
 		}

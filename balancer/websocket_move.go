@@ -327,7 +327,7 @@ func (c *fastConn) serveDetached() {
 	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
 		if s := c.detached; len(s.moving.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
-			c.handToServer(exitMoved, s.repeatUpgrade(c.sock.TakeBack()))
+			c.handOverSocket(s)
 			return
 		}
 		p := c.loop.events.Scratch()

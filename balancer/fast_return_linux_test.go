@@ -1,0 +1,92 @@
+package balancer
+
+import (
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/fasthttp/websocket"
+
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+const returningClients = 30
+
+// gatedFleet has a victim, and a survivor that serves nothing until open is called. Each client has been expected back.
+func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, survivor *fakeComet, open func()) {
+	needsFastPath(t)
+	gate := make(chan struct{})
+	open = sync.OnceFunc(func() { close(gate) })
+	victim = newBayeuxComet(t, "victim")
+	survivor = newFakeComet(t, "survivor", func(w http.ResponseWriter, r *http.Request) {
+		<-gate
+		serve(w, r)
+	})
+	b = startWithComets(t, crowdConfig(), victim, survivor)
+	t.Cleanup(open)
+	b.admission.expectReturns(returningClients)
+	return b, victim, survivor, open
+}
+
+// awaitQueue waits until each client has a place at the survivor, or waits for one in its event loop.
+func (r *testBalancer) awaitQueue(survivor *fakeComet, exit string) {
+	r.t.Helper()
+	var s concurrency.Status
+	r.until("all have reserved a place", func() bool {
+		s = backendOf(r.comet(survivor)).handshakes.Status()
+		return s.Waiting > 0 && s.Waiting+survivor.requests() == returningClients && int(r.fast.parked.Load()) == s.Waiting
+	})
+	if got := int(r.scrape("lane_exits_total", "reason="+exit)); got > returningClients-s.Waiting {
+		r.t.Errorf("%d have visited the handler, although %d of %d wait", got, s.Waiting, returningClients)
+	}
+}
+
+func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
+	t.Parallel()
+	b, victim, survivor, open := gatedFleet(t, bayeuxSocket(sticky.NewTag))
+	var conns []*websocket.Conn
+	for i := range returningClients {
+		conn := b.dial("/cometd", b.cookieOf(victim), fromClient(i))
+		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+		conns = append(conns, conn)
+	}
+	victim.kill()
+	for _, conn := range conns {
+		readReply(t, conn)
+		writeSocket(t, conn, "3", "/meta/handshake", "")
+	}
+	b.awaitQueue(survivor, "moved")
+	last := len(conns) - 1
+	conns[last].Close()
+	b.until("the one that has left is forgotten", func() bool {
+		return backendOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last || survivor.requests() == returningClients
+	})
+	open()
+	for _, conn := range conns[:last] {
+		if r := readReply(t, conn); !r.Successful {
+			t.Errorf("the handshake was answered with %+v", r)
+		}
+	}
+}
+
+func TestReturningPollersWaitInTheirLoop(t *testing.T) {
+	t.Parallel()
+	b, _, survivor, open := gatedFleet(t, answerOK)
+	var all sync.WaitGroup
+	var admitted atomic.Int64
+	for i := range returningClients {
+		all.Go(func() {
+			if got, err := b.do(http.MethodPost, "/cometd", handshakeMessage, b.cookieOf(survivor), fromClient(i)); err == nil && wasAdmitted(t, got.body) {
+				admitted.Add(1)
+			}
+		})
+	}
+	b.awaitQueue(survivor, "handshake")
+	open()
+	all.Wait()
+	if admitted.Load() != returningClients || survivor.requests() != returningClients {
+		t.Errorf("%d were admitted, with %d requests to the server", admitted.Load(), survivor.requests())
+	}
+}
