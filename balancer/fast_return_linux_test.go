@@ -14,7 +14,7 @@ import (
 
 const returningClients = 30
 
-// gatedFleet has a victim, and a survivor that serves nothing until open is called. Each client has been expected back.
+// gatedFleet has a victim, and a survivor that serves nothing until open is called.
 func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, survivor *fakeComet, open func()) {
 	needsFastPath(t)
 	gate := make(chan struct{})
@@ -26,7 +26,6 @@ func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, 
 	})
 	b = startWithComets(t, crowdConfig(), victim, survivor)
 	t.Cleanup(open)
-	b.admission.expectReturns(returningClients)
 	return b, victim, survivor, open
 }
 
@@ -52,6 +51,7 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 		conns = append(conns, conn)
 	}
+	b.admission.expectReturns(returningClients)
 	victim.kill()
 	for _, conn := range conns {
 		readReply(t, conn)
@@ -74,6 +74,7 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 func TestReturningPollersWaitInTheirLoop(t *testing.T) {
 	t.Parallel()
 	b, _, survivor, open := gatedFleet(t, answerOK)
+	b.admission.expectReturns(returningClients)
 	var all sync.WaitGroup
 	var admitted atomic.Int64
 	for i := range returningClients {
