@@ -18,7 +18,7 @@ import (
 )
 
 // Config is the configuration of a [Balancer], for [New] and [Balancer.Reload]. Fields that need a restart say so. The
-// names of the settings, which docs/settings.md lists, are derived from those of the fields.
+// names of the settings, which docs/reference/settings.md lists, are derived from those of the fields.
 type Config struct {
 	// Path is the URL path of the Bayeux endpoint, which includes everything below it. Requests for
 	// other paths are proxied without looking into them. A final /*, as in a servlet mapping, is ignored.

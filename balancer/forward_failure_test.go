@@ -374,7 +374,7 @@ func TestCheckOfCometThatLeaves(t *testing.T) {
 // Each stage after which a request is resent is a documented metric label.
 func TestRerouteReasonsAreDocumented(t *testing.T) {
 	t.Parallel()
-	docs, err := os.ReadFile(filepath.Join("..", "docs", "metrics.md"))
+	docs, err := os.ReadFile(filepath.Join("..", "docs", "reference", "reasons.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -384,7 +384,7 @@ func TestRerouteReasonsAreDocumented(t *testing.T) {
 			continue // nothing is sent again then
 		}
 		if !strings.Contains(string(docs), "`"+s.String()+"`") {
-			t.Errorf("docs/metrics.md does not know the reason %s", s)
+			t.Errorf("docs/reference/reasons.md does not know the reason %s", s)
 		}
 	}
 }

@@ -83,9 +83,9 @@ halley_comet_websockets 1
 	})
 }
 
-// docs/metrics.md names every metric and every reason.
+// docs/reference/metrics.md names every metric, and docs/reference/reasons.md every reason.
 func TestMetricsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,11 +106,15 @@ func TestMetricsAreDocumented(t *testing.T) {
 			t.Errorf("%s is not documented", name)
 		}
 	}
+	reasons, err := os.ReadFile("../docs/reference/reasons.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, why := range []Drop{
 		DropQueueMessages, DropQueueBytes, DropUnackedMessages, DropUnackedBytes, DropTotalBytes, DropExpired, DropProcessing,
 		DropLeaving, DropServer, DropReplaced, DropTooLarge, DropForgotten, DropUnreadable,
 	} {
-		if !strings.Contains(string(text), "`"+string(why)+"`") {
+		if !strings.Contains(string(reasons), "`"+string(why)+"`") {
 			t.Errorf("the reason %s is not documented", why)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-var update = flag.Bool("update", false, "write the tables of settings into docs/settings.md anew")
+var update = flag.Bool("update", false, "write the tables of settings into docs/reference/settings.md anew")
 
-const docs = "../../docs/settings.md"
+const docs = "../../docs/reference/settings.md"
 
 // The tables of the document are those of the program.
 func TestDocsHaveTheSettings(t *testing.T) {
@@ -116,11 +116,12 @@ type document struct{ name, text string }
 func markdown(t *testing.T) []document {
 	t.Helper()
 	names, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(names) == 0 {
-		t.Fatal("no documents", err)
+	reference, referenceErr := filepath.Glob("../../docs/reference/*.md")
+	if len(names) == 0 || len(reference) == 0 {
+		t.Fatal("no documents", err, referenceErr)
 	}
 	var pages []document
-	for _, name := range names {
+	for _, name := range append(names, reference...) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@
 // balancer, or through this one after a restart. A second SIGTERM stops it immediately.
 //
 // With --handover-socket it takes over the listening sockets of the balancer that runs there, which
-// then stops; see "Restart the balancer" in docs/restarts.md.
+// then stops; see docs/reference/balancer-restarts.md.
 //
 // The lines of --port-file are like the fields of the log line "listening": listen, tls-listen, admin
 // and gossip, without those that are not in use.

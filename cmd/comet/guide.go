@@ -2,7 +2,7 @@ package main
 
 import "github.com/halleycomet/halley/internal/program/cli"
 
-// guide orders the settings of `comet serve` in the help, the example file and docs/settings.md.
+// guide orders the settings of `comet serve` in the help, the example file and docs/reference/settings.md.
 var guide = cli.Guide{
 	Example: `Run a comet, and publish to it from another terminal:
   $ comet --listen 127.0.0.1:8081

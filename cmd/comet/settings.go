@@ -68,7 +68,7 @@ func declareServe(s *cli.Settings) *settings {
 }
 
 // declareComet binds the settings of the Bayeux server. Settings shared with CometD use its names, spelled
-// with dashes (docs/from-cometd.md lists them all).
+// with dashes (docs/reference/from-cometd.md lists them all).
 func declareComet(s *cli.Settings, c *comet.Config) {
 	declareProtocol(s, c)
 	declareLimits(s, c)

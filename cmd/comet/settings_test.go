@@ -21,7 +21,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-var update = flag.Bool("update", false, "write the tables of settings into docs/settings.md anew")
+var update = flag.Bool("update", false, "write the tables of settings into docs/reference/settings.md anew")
 
 // The tables of the document are those of the program.
 func TestDocsHaveTheSettings(t *testing.T) {
@@ -31,7 +31,7 @@ func TestDocsHaveTheSettings(t *testing.T) {
 	s.Table(&b)
 	// The default name differs from machine to machine.
 	table := regexp.MustCompile("(?m)^(\\| `name` \\| NAME \\|)[^|]*").ReplaceAllString(b.String(), "$1 the host name ")
-	docstest.Generated(t, "../../docs/settings.md", "go test ./cmd/comet -run TestDocs -update", docstest.ByTopic(t, table, "Comet: ", guide.Topics), *update)
+	docstest.Generated(t, "../../docs/reference/settings.md", "go test ./cmd/comet -run TestDocs -update", docstest.ByTopic(t, table, "Comet: ", guide.Topics), *update)
 }
 
 // The example is a configuration that is right as it is, and with every key in force.
@@ -109,9 +109,9 @@ func settingsOf(example string) map[string]string {
 	return settings
 }
 
-// The tables of docs/from-cometd.md name settings that exist, with their defaults.
+// The tables of docs/reference/from-cometd.md name settings that exist, with their defaults.
 func TestOptionsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/from-cometd.md")
+	text, err := os.ReadFile("../../docs/reference/from-cometd.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -108,7 +108,7 @@ func lintSecret(secret []byte) error {
 	}
 	if bytes.ContainsAny(trimmed, "\r\n") { // only a doubt, since openssl rand -base64 64 prints one secret on two lines
 		warnings = append(warnings, invalid.Doubt(errors.New("has several lines, which together are one secret, so tokens signed with "+
-			"one of the lines are refused; to accept several secrets, use jwt-jwks-file (docs/security.md#rotate-keys)")))
+			"one of the lines are refused; to accept several secrets, use jwt-jwks-file (docs/reference/security.md#rotate-keys)")))
 	}
 	return warnings.err()
 }

@@ -30,10 +30,10 @@ func awaitReload() {
 	synctest.Wait()
 }
 
-// rotationSnippets returns the script and the commands of the four steps in docs/security.md.
+// rotationSnippets returns the script and the commands of the four steps in docs/reference/security.md.
 func rotationSnippets(t *testing.T) (script string, steps []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/reference/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

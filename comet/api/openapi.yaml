@@ -254,7 +254,7 @@ components:
               time: {type: string, format: date-time, description: When the event last happened.}
               cometName: {type: string}
               event: {enum: [session_ended, handshake_refused]}
-              reason: {type: string, description: "The cause, such as queue_full, token_expired or expired. docs/troubleshooting.md explains each cause."}
+              reason: {type: string, description: "The cause, such as queue_full, token_expired or expired. docs/reference/troubleshooting.md explains each cause."}
               count: {type: integer, description: How many times in a row the event happened.}
               address: {type: string, description: The IP address of the client in the latest of these events.}
     Session:

@@ -1,4 +1,4 @@
-# Alerts for Halley. docs/troubleshooting.md says what to do about them.
+# Alerts for Halley. docs/reference/troubleshooting.md says what to do about them.
 groups:
   - name: halley
     rules:

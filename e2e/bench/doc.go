@@ -1,5 +1,5 @@
 // Package bench measures the comet beside other servers, all in one run and by the
-// same code, that of `comet load`: docs/performance.md has the figures and how to read them.
+// same code, that of `comet load`: docs/reference/performance.md has the figures and how to read them.
 //
 //	HALLEY_FIGURES=2 go test -tags e2e ./e2e/bench -run 'Figures$' -v -timeout 90m
 //

@@ -14,7 +14,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// columns of the table of docs/performance.md, in its order.
+// columns of the table of docs/reference/performance.md, in its order.
 var columns = []string{ours.column, bare.column, faye.column, cometd.column}
 
 // table collects the reports of all rounds.

@@ -22,7 +22,7 @@ func TestEachAlertIsTestedAndExplained(t *testing.T) {
 	t.Parallel()
 	alerts := parse(t, read(t, folder+"prometheus/alerts.yaml"))[0].Get("groups.0.rules.#.alert")
 	tests := parse(t, read(t, folder+"prometheus/alerts_test.yaml"))[0].Get("tests.#.alert_rule_test|@flatten")
-	page := read(t, "../../docs/troubleshooting.md")
+	page := read(t, "../../docs/reference/troubleshooting.md")
 	if len(alerts.Array()) == 0 {
 		t.Fatal("no alerts")
 	}
@@ -35,15 +35,15 @@ func TestEachAlertIsTestedAndExplained(t *testing.T) {
 			t.Errorf("%s is not tested before, during and after its fault: %v", name, firing)
 		}
 		if !strings.Contains(page, "`"+name+"`") {
-			t.Errorf("%s is not in docs/troubleshooting.md", name)
+			t.Errorf("%s is not in docs/reference/troubleshooting.md", name)
 		}
 	}
 }
 
-// promtool's series are made up, so it cannot notice a wrong name. Other tests keep docs/metrics.md true.
+// promtool's series are made up, so it cannot notice a wrong name. Other tests keep docs/reference/metrics.md true.
 func TestQueriesUseWhatExists(t *testing.T) {
 	t.Parallel()
-	page := read(t, "../../docs/metrics.md")
+	page := read(t, "../../docs/reference/metrics.md")
 	selector := regexp.MustCompile(`(halley_\w+?)(?:_bucket)?\b(\{[^}]*\})?`)
 	for _, file := range []string{"prometheus/alerts.yaml", "grafana/halley.json"} {
 		for _, found := range selector.FindAllStringSubmatch(read(t, folder+file), -1) {

@@ -22,10 +22,10 @@ func TestChartPassesLint(t *testing.T) {
 
 const guide = "../../docs/deploy.md"
 
-// valuesOfTheGuide returns the guide's values for the balancer alone, and for a whole cluster.
+// valuesOfTheGuide returns the manual's values for the balancer alone, and for a whole cluster.
 func valuesOfTheGuide(t *testing.T) (all []string) {
 	t.Helper()
-	for _, rest := range strings.Split(read(t, guide), "```yaml\nimage:")[1:] {
+	for _, rest := range strings.Split(read(t, guide)+read(t, "../../docs/reference/kubernetes.md"), "```yaml\nimage:")[1:] {
 		values, _, _ := strings.Cut(rest, "```")
 		all = append(all, "image:"+values)
 	}

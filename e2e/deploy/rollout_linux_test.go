@@ -18,7 +18,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// Three rolling restarts of everything change the keys as docs/deploy.md says, and no client misses a message.
+// Three rolling restarts of everything change the keys as docs/reference/keys.md says, and no client misses a message.
 func TestRollingRestartsChangeTheKeys(t *testing.T) {
 	c := installChart(t, redundant)
 	c.awaitCloud()

@@ -69,7 +69,7 @@ func TestGracePeriodCoversTheDrain(t *testing.T) {
 		return d
 	}
 	grace := duration("../../docker-compose.yml", `(?s)\n  comet:.*?stop_grace_period: (\w+)`)
-	drain := duration("../../docs/settings.md", `drain-timeout. \| DURATION \| .(\w+)`)
+	drain := duration("../../docs/reference/settings.md", `drain-timeout. \| DURATION \| .(\w+)`)
 	if grace <= drain {
 		t.Errorf("a comet has %v for a drain of %v", grace, drain)
 	}

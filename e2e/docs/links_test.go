@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"io/fs"
 	"os"
 	"path"
 	"regexp"
@@ -13,7 +14,7 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	// code is a fenced block, an indented one, or a span.
 	code    = regexp.MustCompile("(?ms:^```.*?^```)|\n(\n+    .*)+|`[^`\n]*`")
-	mention = regexp.MustCompile(`\bdocs/[a-z-]+\.md\b`)
+	mention = regexp.MustCompile(`\b(docs/(?:reference/)?[a-z-]+\.md)(?:#([\w-]+))?`)
 )
 
 // Each link leads to a file, or to a page and a heading that is there.
@@ -31,12 +32,42 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s links to %s, and %s has no such heading", name, written, target)
 			}
 		}
-		for _, found := range mention.FindAllString(text, -1) {
-			if _, is := texts[found]; !is {
-				t.Errorf("%s names %s, which is no page", name, found)
+		checkMentions(t, texts, name, text)
+	}
+}
+
+// Help texts, error messages, comments, alerts and the chart name only pages and headings that exist.
+func TestSourcesNamePagesThatExist(t *testing.T) {
+	texts := pages(t)
+	mentions := 0
+	for _, dir := range []string{"balancer", "cmd", "comet", "deploy", "internal"} {
+		err := fs.WalkDir(os.DirFS(root), dir, func(name string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.Type().IsRegular() && !strings.Contains(name, "/node_modules/") {
+				mentions += checkMentions(t, texts, name, readFile(t, name))
 			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
+	if mentions < 10 {
+		t.Errorf("found only %d mentions", mentions)
+	}
+}
+
+// checkMentions checks each path of a page in the text of the named file, and returns their number.
+func checkMentions(t *testing.T, texts map[string]string, name, text string) int {
+	t.Helper()
+	all := mention.FindAllStringSubmatch(text, -1)
+	for _, found := range all {
+		page, exists := texts[found[1]]
+		lacksHeading := found[2] != "" && !hasHeading(page, found[2])
+		if !exists || lacksHeading {
+			t.Errorf("%s names %s, which does not exist", name, found[0])
+		}
+	}
+	return len(all)
 }
 
 // relativeLinks returns the links of a page that are not URLs, as they are written.
@@ -65,12 +96,13 @@ func TestCodeHasNoLinks(t *testing.T) {
 	}
 }
 
-// Each page below docs is in the table of the README.
-func TestReadmeNamesEachPage(t *testing.T) {
+func TestIndexNamesEachPage(t *testing.T) {
+	const index = "docs/README.md"
 	texts := pages(t)
 	for name := range texts {
-		if strings.HasPrefix(name, "docs/") && !strings.Contains(texts["README.md"], "]("+name+")") {
-			t.Errorf("README.md has no link to %s", name)
+		below, isManual := strings.CutPrefix(name, "docs/")
+		if isManual && name != index && !strings.Contains(texts[index], "]("+below+")") {
+			t.Errorf("%s has no link to %s", index, below)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 // serve is the last line of the page's program.
 const serve = "log.Fatal(server.Serve(context.Background(), ln))\n"
 
-// The program of docs/embedding.md builds, and clients can have sessions with it and call it.
+// The program of docs/reference/embedding.md builds, and clients can have sessions with it and call it.
 func TestEmbeddedCometServes(t *testing.T) {
 	at := startEmbedded(t, build(t, embedded(t)))
 	health := tool(t, nil, "health", at)
@@ -100,8 +100,8 @@ func TestEmbeddedCloudIsTheExample(t *testing.T) {
 	}
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	_, body, found := strings.Cut(string(example), "func Example() {")
-	if !found || !strings.Contains(words(pages(t)["docs/embedding.md"]), words("func main() {"+body)) {
-		t.Errorf("docs/embedding.md does not have the example:%s", body)
+	if !found || !strings.Contains(words(pages(t)["docs/reference/embedding.md"]), words("func main() {"+body)) {
+		t.Errorf("docs/reference/embedding.md does not have the example:%s", body)
 	}
 }
 
@@ -114,9 +114,9 @@ func TestEmbeddedMapCompiles(t *testing.T) {
 // snippet returns the block of the page that begins with the given text.
 func snippet(t *testing.T, begin string) string {
 	t.Helper()
-	_, rest, found := strings.Cut(pages(t)["docs/embedding.md"], "\n\n    "+begin)
+	_, rest, found := strings.Cut(pages(t)["docs/reference/embedding.md"], "\n\n    "+begin)
 	if !found {
-		t.Fatalf("docs/embedding.md has no block that begins with %q", begin)
+		t.Fatalf("docs/reference/embedding.md has no block that begins with %q", begin)
 	}
 	block := begin
 	for line := range strings.Lines(rest) {

@@ -13,10 +13,10 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The example that opens docs/security.md prints what the page shows.
+// The example that opens docs/reference/security.md prints what the page shows.
 func TestSecurityExample(t *testing.T) {
 	testenv.Need(t, "openssl")
-	_, section, _ := strings.Cut(pages(t)["docs/security.md"], "\n## A complete example\n")
+	_, section, _ := strings.Cut(pages(t)["docs/reference/security.md"], "\n## A complete example\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
 	addresses := map[string]string{}

@@ -9,7 +9,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// The Java servers are replaced as docs/from-cometd.md says, the primary last, while visitors use all that is shared.
+// The Java servers are replaced as docs/reference/from-cometd.md says, the primary last, while visitors use all that is shared.
 func TestJavaServersAreReplacedUnderLoad(t *testing.T) {
 	f := newFleet(t)
 	f.invite()

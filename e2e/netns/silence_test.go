@@ -22,7 +22,7 @@ import (
 // CometD's JavaScript client listens on the channel of `comet chaos`, through a freeze and through the manual's network fault.
 func TestSilenceAgreesWithCometDsClientBound(t *testing.T) {
 	network := newNetwork(t)
-	manual, err := os.ReadFile("../../docs/tools.md")
+	manual, err := os.ReadFile("../../docs/reference/tools.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func checkArchives(t *testing.T) {
 	for _, target := range []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"} {
 		name := "halley_" + cli.Release + "_" + target
 		system, arch, _ := strings.Cut(target, "_")
-		sh.run(`tar -xf "$DIST/` + name + `.tar.gz"; cd ` + name + `; ls manual/docs/{deploy.md,go-doc.txt} deploy/systemd/halley-comet.service`)
+		sh.run(`tar -xf "$DIST/` + name + `.tar.gz"; cd ` + name + `; ls manual/docs/{deploy.md,reference/settings.md,go-doc.txt} deploy/systemd/halley-comet.service`)
 		for _, program := range []string{"balancer", "comet"} {
 			info, err := buildinfo.ReadFile(filepath.Join(sh.dir, name, program))
 			if err != nil {

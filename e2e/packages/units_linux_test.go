@@ -44,7 +44,7 @@ func TestServicesRunBesideTheirSettings(t *testing.T) {
 
 // With ProtectSystem=strict, a service can write only to the directories that its unit declares.
 func TestServicesCanWriteWhereTheManualSays(t *testing.T) {
-	rows := regexp.MustCompile("(?m)^\\| (`halley-.*`) \\| (/var/\\S+) \\|").FindAllStringSubmatch(readFile(t, "docs/deploy.md"), -1)
+	rows := regexp.MustCompile("(?m)^\\| (`halley-.*`) \\| (/var/\\S+) \\|").FindAllStringSubmatch(readFile(t, "docs/reference/systemd.md"), -1)
 	if len(rows) < 3 {
 		t.Fatalf("found only these writable directories in the manual: %q", rows)
 	}

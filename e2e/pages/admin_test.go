@@ -12,10 +12,10 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// Each request of docs/admin.md gets a response with the fields that the page shows.
+// Each request of docs/reference/admin.md gets a response with the fields that the page shows.
 func TestAdminRoutesRespondAsShown(t *testing.T) {
 	t.Parallel()
-	p := open(t, "admin.md", "74")
+	p := open(t, "reference/admin.md", "74")
 	setup := strings.ReplaceAll(p.blocks("## Start a cluster for the examples")[0], "\\\n", "")
 	for command := range strings.Lines(strings.TrimSpace(setup)) {
 		p.run(strings.TrimSuffix(strings.TrimSpace(command), " &"))

@@ -14,13 +14,13 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// Each request of docs/api.md, run in the page's order, gets the response that the page shows.
+// Each request of docs/reference/api.md, run in the page's order, gets the response that the page shows.
 func TestAPIExamples(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"curl", "openssl"} {
 		testenv.Need(t, program)
 	}
-	a := &apiReader{application: &application{page: open(t, "api.md", "53"), env: []string{apiToken}}, positions: map[string]string{}}
+	a := &apiReader{application: &application{page: open(t, "reference/api.md", "53"), env: []string{apiToken}}, positions: map[string]string{}}
 	setup := a.blocks("## Turn the API on")
 	comet := a.doBlocks(setup[:1])[0]
 	proc.Until(t, proc.Patience, "the comet has its store", func() error { return contains(comet.Log(), "store reached") })
@@ -48,7 +48,7 @@ func TestAPIExamples(t *testing.T) {
 	}
 }
 
-// apiReader follows docs/api.md.
+// apiReader follows docs/reference/api.md.
 type apiReader struct {
 	*application
 	positions map[string]string // for each position on the page, the position that this run's store has issued

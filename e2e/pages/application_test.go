@@ -19,7 +19,7 @@ import (
 )
 
 // The reader of docs/application.md gets a room and private messages, and misses nothing while the comet is replaced by a
-// cloud, a comet is killed, and tokens expire. So does the page of docs/other-clients.md, which is opened during an outage.
+// cloud, a comet is killed, and tokens expire. So does the page of docs/reference/other-clients.md, which is opened during an outage.
 func TestApplication(t *testing.T) {
 	t.Parallel()
 	a := newApplication(t)
@@ -35,8 +35,10 @@ func TestApplication(t *testing.T) {
 	a.do("## Publish")
 	ours.shows("notice: hello from curl", 1)
 	ours.shows("inbox: hello from Python", 1)
+	rooms := open(t, "reference/rooms.md", a.net)
+	a.doBlocks(rooms.blocks("## Reach a single user"))
 	ours.shows("inbox: hello from Node", 1)
-	if found := a.succeeds(strings.TrimSpace(a.blocks("## Show who is there")[0])); !strings.Contains(found, `"users":["ann"]`) {
+	if found := a.succeeds(strings.TrimSpace(rooms.blocks("## Show who is there")[0])); !strings.Contains(found, `"users":["ann"]`) {
 		t.Errorf("the API does not show Ann as present:\n%s", found)
 	}
 	if found := a.lookUp(); !strings.Contains(found, "/inbox/ann") {
@@ -93,7 +95,7 @@ func TestApplication(t *testing.T) {
 	ours.shows("inbox: hello from Node", 2)
 	theirs.shows("inbox: hello from Node", 1)
 
-	a.do("## Build a room")
+	a.doBlocks(rooms.blocks("## Build a room"))
 	ours.shows("removed", 1)
 	ours.hasShown(map[string]int{"notice:": 1, "inbox:": 4, "ann: ": 3, "are lost": 0, "uncaught": 0})
 	theirs.hasShown(map[string]int{"inbox:": 2, "are lost": 0, "uncaught": 0})
@@ -127,7 +129,7 @@ func newApplication(t *testing.T) *application {
 	return a
 }
 
-// openWithCometD opens the page of docs/other-clients.md. It gets halley.js from the backend, as it might from a cache.
+// openWithCometD opens the page of docs/reference/other-clients.md. It gets halley.js from the backend, as it might from a cache.
 func (a *application) openWithCometD() *browser {
 	a.tb.Helper()
 	peer.Need(a.tb, "node9")
@@ -141,7 +143,7 @@ func (a *application) openWithCometD() *browser {
 			a.tb.Fatal(err)
 		}
 	}
-	other := &application{page: open(a.tb, "other-clients.md", a.net), changes: []string{
+	other := &application{page: open(a.tb, "reference/other-clients.md", a.net), changes: []string{
 		a.here("http://127.0.0.1:8080/cometd/halley.js"), "/halley.js",
 		"setInterval(renew, 60_000)", `setInterval(() => renew().then(() => show('renewed'), () => {}), 300);
 			cometd.addListener('/meta/handshake', (reply) => reply.successful || show('failed'))`,

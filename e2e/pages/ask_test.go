@@ -18,15 +18,15 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The second backend of docs/application.md knows Ann by her cookie, admits her to one project, and answers her call.
+// The backend of docs/reference/backend.md knows Ann by her cookie, admits her to one project, and answers her call.
 func TestApplicationIsAsked(t *testing.T) {
 	t.Parallel()
 	_, err := exec.LookPath("python3")
 	testenv.Lacks(t, "python", err)
-	a := &application{page: open(t, "application.md", "27"), env: []string{apiToken, backendSecret}}
+	a := &application{page: open(t, "reference/backend.md", "27"), env: []string{apiToken, backendSecret}}
 	host, port, _ := strings.Cut(a.here("127.0.0.1:8001"), ":")
 	a.changes = []string{`"127.0.0.1", 8001`, fmt.Sprintf("%q, %s", host, port)}
-	a.do("## Let comets ask")
+	a.do("## An example in Python")
 	a.serves("127.0.0.1:8001")
 	a.serves("127.0.0.1:8090")
 

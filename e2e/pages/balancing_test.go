@@ -29,12 +29,7 @@ func TestRestartSteps(t *testing.T) {
 	p := open(t, "restarts.md", "82")
 	startTwoServers(t, p)
 	p.run("balancer --listen 127.0.0.1:8080 --admin 127.0.0.1:9090 --comets 'http://10.0.0.1:8080 name=java-1,http://10.0.0.2:8080 name=java-2'")
-	proc.Until(t, proc.Patience, "both servers are healthy", func() error {
-		if got, _ := p.runToEnd("balancer status --admin 127.0.0.1:9090"); strings.Count(got, " healthy ") != 2 {
-			return fmt.Errorf("got\n%s\nwant two healthy servers", got)
-		}
-		return nil
-	})
+	p.awaitTwoServers()
 	for _, heading := range []string{"## Restart a server without logging users out", "## Drain a server"} {
 		for _, block := range p.blocks(heading) {
 			p.followConsole(block)

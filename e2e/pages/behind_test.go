@@ -21,7 +21,7 @@ import (
 
 // Each snippet carries CometD's client to the balancer, with either choice of path, and keeps Windows logins apart.
 func TestBehindAProxy(t *testing.T) {
-	p := open(t, "from-haproxy.md", "69")
+	p := open(t, "reference/from-haproxy.md", "69")
 	p.here(p.text) // reserves the ports for longer than a subtest
 	comet := cloud.New(t).Comet("a", "--path", peer.WebappPath)
 	serveWithConnectionLogins(t, comet.Listen, p.here("10.0.0.1:8080"), p.here("10.0.0.2:8080"))

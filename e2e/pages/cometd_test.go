@@ -16,7 +16,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// move is a Java cloud that is replaced as docs/from-cometd.md says.
+// move is a Java cloud that is replaced as docs/reference/from-cometd.md says.
 type move struct {
 	*page
 	cloud   *cloud.Cloud
@@ -134,7 +134,7 @@ func (m *move) talk(when string) {
 // and done again. The same clients are there all the time.
 func TestFromCometD(t *testing.T) {
 	m := &move{
-		page: open(t, "from-cometd.md", "66"), cloud: cloud.New(t),
+		page: open(t, "reference/from-cometd.md", "66"), cloud: cloud.New(t),
 		java: map[string]*peer.Java{}, running: map[string]*proc.Process{},
 	}
 	// These servers have no context path and no logins.
@@ -187,7 +187,7 @@ func TestFromCometD(t *testing.T) {
 
 // CometD's options are taken as the page writes them.
 func TestOptionsOfCometD(t *testing.T) {
-	p := open(t, "from-cometd.md", "66")
+	p := open(t, "reference/from-cometd.md", "66")
 	name, ok := p.file(p.blocks("## What becomes of my options")[0])
 	if !ok {
 		t.Fatal("the page has no such file")

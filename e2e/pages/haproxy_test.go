@@ -22,7 +22,7 @@ import (
 // The three configurations of the page do the same: CometD's client comes in by HTTP and WebSocket, with TLS and
 // without, and stays with its comet.
 func TestFromHAProxy(t *testing.T) {
-	p := open(t, "from-haproxy.md", "67")
+	p := open(t, "reference/from-haproxy.md", "67")
 	p.text = strings.ReplaceAll(p.text, peer.WebappPath, cloud.Path)
 	authority := tlstest.New(t)
 	certificates := p.writeCertificates(authority)
@@ -110,7 +110,7 @@ func (p *page) awaitListener(address string) {
 
 // What the table says that Halley calls something is a setting.
 func TestTermsAreSettings(t *testing.T) {
-	p := open(t, "from-haproxy.md", "67")
+	p := open(t, "reference/from-haproxy.md", "67")
 	example := p.run("balancer config --example")
 	example.Wait(proc.Patience)
 	_, table, ok := strings.Cut(p.text, "| HAProxy | nginx | Halley |\n")

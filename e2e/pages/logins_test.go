@@ -44,7 +44,7 @@ func followGuides(t *testing.T, generations ...string) {
 }
 
 func startLoginSite(t *testing.T, generation string) *loginSite {
-	p := open(t, "from-haproxy.md", "68")
+	p := open(t, "reference/from-haproxy.md", "68")
 	p.here(p.text) // reserves the ports for longer than a subtest
 	p.moved["10.0.0.5:8080"] = p.here("10.0.0.5:80")
 	certificates := p.writeCertificates(tlstest.New(t))
@@ -73,7 +73,7 @@ func (s *loginSite) followFromHAProxy(t *testing.T) {
 func (s *loginSite) followFromCometD(t *testing.T) {
 	s.tb = t
 	// With the filter, these servers' oort.url is not the endpoint of clients.
-	s.text = strings.ReplaceAll(open(t, "from-cometd.md", s.net).text, ":8080"+peer.WebappPath, ":8080/app/oort")
+	s.text = strings.ReplaceAll(open(t, "reference/from-cometd.md", s.net).text, ":8080"+peer.WebappPath, ":8080/app/oort")
 	users := s.replaceHAProxy(s.blocks("### Step 1:")...)
 
 	check := users.Watch("handshake", "broken", "http-error")

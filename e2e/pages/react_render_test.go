@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The guide's hook renders on a server, also with a relative URL, which only a browser can resolve.
+// The manual's hook renders on a server, also with a relative URL, which only a browser can resolve.
 func TestUseRoomOnAServer(t *testing.T) {
 	t.Parallel()
 	guide := open(t, "application.md", "27")

@@ -88,15 +88,15 @@ func newReactSite(t *testing.T) *reactSite {
 	return r
 }
 
-// buildApp puts the guide's hook into the application, installs the client as its page says, checks the types, and
+// buildApp puts the manual's hook into the application, installs the client as its page says, checks the types, and
 // returns the folder. React and the tools are found in the folder above.
 func buildApp(guide *page, url string) string {
 	t := guide.tb
 	t.Helper()
 	react, above := peer.React(t), guide.dir
 	guide.dir = filepath.Join(above, "app")
-	install := open(t, "client.md", "").blocks("## Install")[0]
-	_, hook, _ := strings.Cut(strings.TrimSpace(guide.blocks("## In a framework")[0]), "\n")
+	install := open(t, "reference/client.md", "").blocks("## Install")[0]
+	_, hook, _ := strings.Cut(strings.TrimSpace(open(t, "reference/frameworks.md", "").blocks("## A hook for React")[0]), "\n")
 	if lines := strings.Count(hook, "\n") + 1; lines > 30 {
 		t.Errorf("useRoom.ts has %d lines", lines)
 	}

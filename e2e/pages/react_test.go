@@ -16,7 +16,7 @@ import (
 
 func TestUseRoom(t *testing.T) { useRoom(t, tokenLife+time.Second) }
 
-// useRoom runs the hook of docs/application.md over TLS. The messages of a room are rising numbers, and no render may
+// useRoom runs the hook of docs/reference/frameworks.md over TLS. The messages of a room are rising numbers, and no render may
 // lack one or have one twice.
 func useRoom(t *testing.T, offline time.Duration) {
 	t.Parallel()

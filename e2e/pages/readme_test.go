@@ -4,6 +4,9 @@ package pages
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,38 +14,76 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The README's three examples work in the order in which they are shown.
-func TestReadmeExamples(t *testing.T) {
+// fewerClients leaves the CPUs to the tests that run at the same time.
+const fewerClients = " --clients 12 --rate 10"
+
+func TestReadmeFailoverWorksTwice(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "curl")
 	a := &application{page: open(t, "../README.md", "0")}
+	blocks := a.blocks("## Test failover")
+	a.startDemo(blocks[0])
+	for range 2 {
+		a.reports(commands(blocks[1])[0]+" --expect 'hit>0'"+fewerClients, "The audit of durable channels passed")
+	}
+}
 
-	demo := strings.Split(strings.TrimSpace(a.blocks("## Run a demo cluster")[0]), "\n")
-	cluster := a.run(strings.TrimSuffix(demo[0], " &") + " --listen 127.0.0.1:8080")
-	proc.Until(t, proc.Patience, "the demo runs", func() error { return contains(cluster.Log(), "Ctrl-C") })
-	subscriber := a.run(strings.TrimSuffix(demo[1], " &"))
-	a.succeeds(demo[2])
+func TestReadmeDrainMovesClients(t *testing.T) {
+	t.Parallel()
+	a := &application{page: open(t, "../README.md", "83")}
+	blocks := a.blocks("## Drain a server")
+	a.doBlocks(blocks[:1])
+	a.awaitTwoServers()
+	steps := commands(blocks[1])
+	a.reports(steps[0]+" --expect missed=0"+fewerClients, "continued on another comet")
+	a.succeeds(steps[1])
+}
+
+// The commands of docs/try.md work in the order in which they are shown.
+func TestTryHalley(t *testing.T) {
+	t.Parallel()
+	a := &application{page: open(t, "try.md", "0")}
+	demo := a.blocks("## Start the demo")
+	a.startDemo(demo[0])
+	subscriber := a.doBlocks(demo[1:])[0]
 	proc.Until(t, proc.Patience, "the subscriber prints the message", func() error {
 		return contains(subscriber.Log(), `/chat/demo {"user":"me","text":"hello"}`)
 	})
 
-	balancing := a.blocks("## Balance the servers that you have")
-	for line := range strings.Lines(strings.TrimSpace(balancing[0])) {
-		a.run(strings.TrimSuffix(strings.TrimSpace(line), " &"))
+	// Each command runs in a shell of its own, so the test does for the first comet what the end of its line does.
+	restart := a.blocks("## Restart a comet")
+	first := a.doBlocks([]string{strings.Replace(restart[0], " echo $! >a.pid", "", 1)})[0]
+	if err := os.WriteFile(filepath.Join(a.dir, "a.pid"), []byte(strconv.Itoa(first.PID())), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	proc.Until(t, proc.Patience, "both servers are healthy", func() error {
-		if got, _ := a.runToEnd("balancer status --admin 127.0.0.1:9090"); strings.Count(got, " healthy ") != 2 {
+	a.awaitTwoServers()
+	a.reports(commands(restart[1])[0]+" --expect missed=0"+fewerClients, "continued on another comet")
+}
+
+// commands returns the commands of a block, each on one line.
+func commands(block string) []string {
+	return strings.Split(strings.TrimSpace(strings.ReplaceAll(block, "\\\n", "")), "\n")
+}
+
+func (a *application) startDemo(block string) {
+	a.tb.Helper()
+	demo := a.run(strings.TrimSuffix(commands(block)[0], " &") + " --listen 127.0.0.1:8080")
+	proc.Until(a.tb, proc.Patience, "the demo runs", func() error { return contains(demo.Log(), "Ctrl-C") })
+}
+
+func (a *application) reports(command, want string) {
+	a.tb.Helper()
+	if err := contains(a.succeeds(command), want); err != nil {
+		a.tb.Error(err)
+	}
+}
+
+func (p *page) awaitTwoServers() {
+	p.tb.Helper()
+	proc.Until(p.tb, proc.Patience, "both servers are healthy", func() error {
+		if got, _ := p.runToEnd("balancer status --admin 127.0.0.1:9090"); strings.Count(got, " healthy ") != 2 {
 			return fmt.Errorf("got\n%s\nwant two healthy servers", got)
 		}
 		return nil
 	})
-	for line := range strings.Lines(strings.TrimSpace(balancing[1])) {
-		a.succeeds(strings.TrimSpace(line))
-	}
-
-	// Fewer clients leave the CPUs to the tests that run at the same time.
-	chaos := strings.TrimSpace(strings.ReplaceAll(a.blocks("## Test failover")[0], "\\\n", "")) + " --clients 12 --rate 10"
-	if err := contains(a.succeeds(chaos), "The audit of durable channels passed"); err != nil {
-		t.Error(err)
-	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// onCall is the cluster that docs/troubleshooting.md describes: a balancer, the comet a, and the dead comet b.
+// onCall is the cluster that docs/reference/troubleshooting.md describes: a balancer, the comet a, and the dead comet b.
 type onCall struct {
 	*application
 	comet  *proc.Process
@@ -58,7 +58,7 @@ func TestTroubleshootingQuestions(t *testing.T) {
 
 func startOnCall(t *testing.T) *onCall {
 	jar, _ := cookiejar.New(nil)
-	c := &onCall{application: &application{page: open(t, "troubleshooting.md", "52"), env: []string{apiToken}}}
+	c := &onCall{application: &application{page: open(t, "reference/troubleshooting.md", "52"), env: []string{apiToken}}}
 	c.client = &http.Client{Jar: jar, Timeout: proc.Patience}
 	// balancer status sorts listed servers by URL, and the page shows a before b.
 	a, b := c.here("127.0.0.1:8081"), c.here("127.0.0.1:8082")

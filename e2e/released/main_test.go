@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package released checks the promise of docs/compatibility.md: what a release offered to programs, scripts and
+// Package released checks the promise of docs/reference/upgrade.md: what a release offered to programs, scripts and
 // dashboards still works, and what it wrote to disk can still be read.
 //
 // With the tag e2e, the tests compare this tree with the lists and fixtures in testdata/released, and need only Go.

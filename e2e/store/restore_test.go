@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
-// The steps are those of docs/store.md.
+// The steps are those of docs/reference/store.md.
 func TestRestoreOfThreeNodes(t *testing.T) {
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
 	backup := t.TempDir()

@@ -161,7 +161,7 @@ func (c Condition) Next(e Event) Condition {
 }
 
 // Cause is why a comet is in its state: one word in the log, in the metrics and in its
-// status, so that each can be looked for in the others. docs/metrics.md lists them.
+// status, so that each can be looked for in the others. docs/reference/reasons.md lists them.
 type Cause string
 
 const (

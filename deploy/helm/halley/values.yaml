@@ -11,7 +11,7 @@ existingSecret: ""
 # Whether backends may use the HTTP API, with HALLEY_API_TOKEN from the Secret.
 api: false
 
-# Settings for both balancers and comets, by their names in docs/settings.md, such as origins: [https://app.example].
+# Settings for both balancers and comets, by their names in docs/reference/settings.md, such as origins: [https://app.example].
 settings: {}
 
 # For all pods. balancer, comet and store take these two as well, and theirs win.

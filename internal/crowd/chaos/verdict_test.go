@@ -100,7 +100,7 @@ func (s *service) hang() bool {
 
 func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile("../../../docs/tools.md")
+	manual, err := os.ReadFile("../../../docs/failover.md")
 	if err != nil {
 		t.Fatal(err)
 	}

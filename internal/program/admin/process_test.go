@@ -28,11 +28,11 @@ func TestBuildInfo(t *testing.T) {
 	if err := testutil.GatherAndCompare(registry, strings.NewReader(want)); err != nil {
 		t.Error(err)
 	}
-	docs, err := os.ReadFile("../../../docs/metrics.md")
+	docs, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(docs), "`halley_build_info{version,goversion}`") {
-		t.Error("docs/metrics.md does not have halley_build_info")
+		t.Error("docs/reference/metrics.md does not have halley_build_info")
 	}
 }

@@ -237,5 +237,5 @@ func (s *Settings) cometdHint(key string) string {
 			return "; did you mean " + general + ", which applies to all transports?"
 		}
 	}
-	return ": docs/from-cometd.md lists what replaces CometD's options"
+	return ": docs/reference/from-cometd.md lists what replaces CometD's options"
 }

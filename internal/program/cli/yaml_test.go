@@ -63,7 +63,7 @@ func TestFileTakesCometDSpelling(t *testing.T) {
 		":2: max-interval: was already set in line 1\n",
 		":3: maxIntervall: unknown setting; did you mean max-interval?\n",
 		":4: long-polling.json.maxInterval: unknown setting; did you mean max-interval, which applies to all transports?\n",
-		":5: jsonContext: unknown setting: docs/from-cometd.md lists what replaces CometD's options\n",
+		":5: jsonContext: unknown setting: docs/reference/from-cometd.md lists what replaces CometD's options\n",
 		":6: something: unknown setting\n",
 	} {
 		if !strings.Contains(fmt.Sprintln(err), want) {

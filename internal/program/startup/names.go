@@ -80,7 +80,7 @@ func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(
 		"several files, a client gets the certificate for the host name that it asks for, or else the first certificate. The " +
 		"files are reloaded when they change."
 	if n.program == Comet.program {
-		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/settings.md)."
+		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/reference/settings.md)."
 	}
 	s.Paths(t.CertFiles, "tls-cert", usage)
 	s.Paths(t.KeyFiles, "tls-key", "PEM files with the private keys, in the same order as --tls-cert.")

@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/simcloud"
 )
 
-// These tests are rows of the table of failures in docs/failures.md, with the times that it promises.
+// These tests are rows of the table of failures in docs/reference/failures.md, with the times that it promises.
 
 const (
 	// atOnce allows for a few round trips.

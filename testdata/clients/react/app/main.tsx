@@ -1,4 +1,4 @@
-// e2e/pages/react_test.go adds useRoom.ts from docs/application.md. Each render is reported as an item of the page's list.
+// e2e/pages/react_test.go adds useRoom.ts from docs/reference/frameworks.md. Each render is reported as an item of the page's list.
 import {type KeyboardEvent, StrictMode, useEffect, useState} from 'react';
 import {createRoot} from 'react-dom/client';
 import {useRoom} from './useRoom';
