@@ -64,7 +64,7 @@ func (b *Balancer) moveHeader(rq *request, c *fleet.Comet) string {
 		r.Verb = movewire.Opaque
 	case rq.Upgrade && namesSession:
 		r.Verb = movewire.Session
-		if s := rq.wait.socket; s != nil && s.state == socketResuming && s.session == rq.ClientID {
+		if s := rq.wait.socket; s != nil && s.state == socketResuming && s.moving.departed == rq.ClientID {
 			r.Verb = movewire.Kept
 		}
 		r.ClientID = rq.ClientID

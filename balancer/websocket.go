@@ -65,6 +65,7 @@ type webSocket struct {
 type moveState struct {
 	waitingFrames []byte              // what the client has sent for its next comet
 	trail         trail               // what its last comet has said of the session, until that is followed
+	departed      string              // the session that it has had up to a release, unless a comet has been lost since
 	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
 	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
 	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it

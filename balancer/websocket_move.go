@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // This file takes a WebSocket from one comet to the next.
@@ -51,7 +52,7 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	if !s.dialogue.CanReplyToPending(now) {
 		return nil, false
 	}
-	s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
+	s.noteTrail()
 	s.moving.formerComets = append(s.moving.formerComets, s.owner.comet.Incarnation())
 	if len(s.moving.formerComets) > maxSocketMoves {
 		s.moving.formerComets = s.moving.formerComets[1:]
@@ -81,6 +82,19 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 		s.b.countMovedSocket(moveReasonOf(why))
 	}
 	return s.replyForLostComet(), true
+}
+
+// noteTrail keeps what the comet has said of the session when it closed the tunnel.
+func (s *webSocket) noteTrail() {
+	s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
+	switch s.owner.absence {
+	case movewire.Departed:
+		s.moving.trail.absence = movewire.Released
+		s.moving.departed = s.session
+	case "":
+		s.moving.departed = ""
+	case movewire.Released, movewire.Unknown: // the session may have moved again before the client's next message
+	}
 }
 
 // replyForLostComet returns the replies to the messages that the comet has left unanswered, and forgets those messages.

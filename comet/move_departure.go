@@ -207,7 +207,7 @@ func (d *departure) finishServing(ctx context.Context) movewire.Reason {
 		return ""
 	}
 	d.isInStep = d.session.isInStep()
-	d.sock.close(wsframe.Restart, string(movewire.Released))
+	d.sock.close(wsframe.Restart, string(movewire.Departed))
 	if why := d.await(ctx, nil, d.sock.hasEnded); why != "" {
 		return replaceTimeout(why, movewire.Connection)
 	}

@@ -9,7 +9,7 @@
 //
 //	KEY              any request
 //	KEY session ID   an upgrade for a WebSocket that is to continue this session
-//	KEY kept ID      the same, and the client has had this WebSocket since before the session's release
+//	KEY kept ID      the same, for the WebSocket that has had the session up to its release; see [Departed]
 //	KEY opaque       an upgrade for a WebSocket that the balancer can neither read nor take to another comet
 //
 // If the session is not there to be served, the comet processes nothing. It responds with status 421 and an [Absence] in
@@ -106,13 +106,16 @@ type Absence string
 const (
 	// Released means that the comet has released the session, which waits for another comet to claim it.
 	Released Absence = "released"
+	// Departed is Released, said only to the WebSocket that has had the session until then. Its client gets all that the comet
+	// has written, whereas the client of another WebSocket may have lost some of that.
+	Departed Absence = "departed"
 	// Unknown means that the comet does not have the session, but another may.
 	Unknown Absence = "unknown"
 )
 
 // ParseAbsence returns nothing for any other text.
 func ParseAbsence(text string) Absence {
-	for _, a := range []Absence{Released, Unknown} {
+	for _, a := range []Absence{Released, Departed, Unknown} {
 		if text == string(a) {
 			return a
 		}
