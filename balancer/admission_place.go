@@ -62,11 +62,16 @@ func (w *waitState) leavePlace() {
 
 // endAdmission gives back what a request has reserved and not used, unless it only goes on waiting in its event loop.
 func (b *Balancer) endAdmission(rq *request) {
-	if rq.interrupted == waitParked {
-		return
+	if rq.interrupted != waitParked {
+		b.withdraw(&rq.wait)
 	}
-	rq.wait.leavePlace()
-	if rq.wait.isReturn {
+}
+
+// withdraw gives back the place of a request that will not be sent, and expects its client again if it was a returning one.
+func (b *Balancer) withdraw(w *waitState) {
+	w.leavePlace()
+	if w.isReturn {
+		w.isReturn = false
 		b.admission.undoReturn()
 	}
 }

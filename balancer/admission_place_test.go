@@ -94,6 +94,21 @@ func TestSlowLoginsGetFewHandshakesAtOnce(t *testing.T) {
 	})
 }
 
+// A queue behind a fixed rate would release more than that rate when a stalled server recovers.
+func TestOperatorsRateHasNoQueueBehindIt(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		logins := newWorkerPool("/meta/handshake", 100*time.Millisecond)
+		cfg := crowdConfig()
+		cfg.HandshakeRate = 100
+		b := startWithComets(t, cfg, newFakeComet(t, "a", logins.ServeHTTP))
+		b.handshakeTogether(50, nil)
+		if most := logins.most.Load(); most < 30 {
+			t.Errorf("only %d handshakes were at the server at once", most)
+		}
+	})
+}
+
 func TestSubscribesGoBeforeFurtherHandshakes(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {

@@ -232,7 +232,7 @@ func (c *fastConn) Abort() {
 		return
 	}
 	if c.parked != nil {
-		c.parked.leavePlace()
+		c.loop.b.withdraw(&c.parked.waitState)
 	}
 	c.unpark()
 	if w := c.cometConn; w != nil {

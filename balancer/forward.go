@@ -158,7 +158,8 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 	for {
 		if rq.wait.place == nil {
 			d := b.awaitComet(rq)
-			if d.Comet == nil || !rq.beginsSession() {
+			hasFixedRate := rq.conf.HandshakeRate > 0 // a queue behind that rate would let more through at once
+			if d.Comet == nil || !rq.beginsSession() || hasFixedRate {
 				return d
 			}
 			b.reservePlace(&rq.wait, &rq.RoutingKeys, d)

@@ -48,7 +48,9 @@ func (w *handshakeWatch) EndWithSession(result fleet.HandshakeResult, clientID s
 		w.place.End(concurrency.Replied)
 	case fleet.HandshakeError, fleet.HandshakeTimeout:
 		w.place.End(concurrency.Failed)
-	case fleet.HandshakeDenied, fleet.HandshakeUnknown:
+	case fleet.HandshakeDenied:
+		w.place.End(concurrency.Denied)
+	case fleet.HandshakeUnknown:
 		w.place.End(concurrency.Unknown)
 	}
 }

@@ -11,7 +11,7 @@
 // As in Envoy's adaptive concurrency filter, recent latency is compared with a baseline, which is the latency while almost
 // nothing else is in progress. Each prompt reply adds a place if somebody is waiting, so the limit doubles in each round trip.
 // Each slow reply or error removes half a place. A server that is slow but works in parallel thus gets many handshakes at
-// once, and one that queues them gets few.
+// once, and one that queues them gets few. Denials are compared with a baseline of their own.
 //
 // Unlike in Envoy, the baseline has no phase of its own. The first replies give an estimate, and quiet times keep it current. If
 // the server has become slower, the limit falls until the baseline is measured again. Both latencies are percentiles of the

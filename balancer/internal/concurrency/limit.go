@@ -28,8 +28,10 @@ const (
 	Upgrade
 	Subscribe
 	Move // a session arrives from another comet
+	// denial is a step that has ended in a refusal, which may take much more or less time than a success.
+	denial
 
-	numSteps = int(Move) + 1
+	numSteps = int(denial) + 1
 )
 
 // sample is what one request has shown of the server.
@@ -61,7 +63,7 @@ func (l *limit) adapt(s sample, mayGrow bool) {
 		calm.add(s)
 	}
 	isNewVoter := recent.add(s)
-	if s.step != Subscribe {
+	if s.step != Subscribe && s.step != denial {
 		l.lastStep = s.step
 	}
 	baseline := calm.upperThird()

@@ -160,7 +160,14 @@ func (l *Limiter) mayGrowFor(p *Place) bool {
 	return l.waiting > 0 && others[p.step]+1 >= slices.Max(others[:])
 }
 
-func (l *Limiter) isCalm(step Step) bool { return l.inProgress[step] <= minLimit }
+// isCalm reports whether about as few requests are in progress as the lowest limit allows. If replies come later than the
+// deadline, that includes some whose places have been freed.
+func (l *Limiter) isCalm(step Step) bool {
+	if l.limit.places() == minLimit {
+		return l.inProgress[step] <= initialLimit
+	}
+	return l.inProgress[step] <= minLimit
+}
 
 // share is how many places one address may hold.
 func (l *Limiter) share() int { return l.limit.places() * 3 / 4 }

@@ -1,6 +1,7 @@
 package concurrency
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -84,6 +85,8 @@ func TestServersGetWhatTheyCanTake(t *testing.T) {
 		"quick":             {2, 3000, time.Millisecond, 1600 * time.Millisecond, 15 * time.Millisecond},
 		"a pool of workers": {50, 3000, 100 * time.Millisecond, 7 * time.Second, 500 * time.Millisecond},
 		"slow but parallel": {5000, 3000, 200 * time.Millisecond, 2 * time.Second, 200 * time.Millisecond},
+		"slower, parallel":  {5000, 300, time.Second, 6 * time.Second, time.Second},
+		"a slow pool":       {50, 1000, time.Second, 30 * time.Second, 6 * time.Second},
 		"past the deadline": {5000, 300, 4 * time.Second, 40 * time.Second, 4 * time.Second},
 		"slow logins":       {2, 200, time.Second, 101 * time.Second, 7 * time.Second},
 	} {
@@ -117,6 +120,43 @@ func TestBaselineFollowsTheServer(t *testing.T) {
 			t.Errorf("all were in after %v", took)
 		}
 	})
+}
+
+func TestBaselineFollowsTheServerPastTheDeadline(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		storm(l, 100, newServer(1000, time.Millisecond).handshake)
+		if took := slices.Max(storm(l, 300, newServer(1000, Deadline+time.Second/2).handshake)); took > time.Minute {
+			t.Errorf("all were in after %v", took)
+		}
+	})
+}
+
+// A server may delay its refusals on purpose. Those who repeat a bad login must not keep out the others, even at their address.
+func TestSlowDenialsKeepNobodyOut(t *testing.T) {
+	t.Parallel()
+	for _, addresses := range []uint64{1, 100} {
+		t.Run(fmt.Sprint(addresses), func(t *testing.T) {
+			run(t, func(t *testing.T, l *Limiter) {
+				var all sync.WaitGroup
+				for i := range uint64(100) {
+					all.Go(func() {
+						for range 10 {
+							p := await(l.Reserve(Handshake, i%addresses))
+							time.Sleep(time.Second)
+							p.End(Denied)
+						}
+					})
+				}
+				time.Sleep(5500 * time.Millisecond)
+				began := time.Now()
+				await(l.Reserve(Handshake, 0)).End(Replied)
+				if took := time.Since(began); took > time.Second {
+					t.Errorf("a good login has waited for %v", took)
+				}
+				all.Wait()
+			})
+		})
+	}
 }
 
 func TestLatenciesThatVaryAreNoOverload(t *testing.T) {
@@ -261,7 +301,7 @@ func TestRandomUse(t *testing.T) {
 		places := make([]*Place, 60)
 		for range 20_000 {
 			i, step, address := random.IntN(len(places)), Step(random.IntN(numSteps)), random.Uint64N(12)/(1+random.Uint64N(6))
-			places[i].End(Result(random.IntN(3)))
+			places[i].End(Result(random.IntN(4)))
 			places[i] = []func(Step, uint64) *Place{l.Reserve, l.Reserve, l.Enter, l.Follow}[random.IntN(4)](step, address)
 			time.Sleep(time.Duration(random.ExpFloat64() * float64(30*time.Millisecond)))
 			l.mu.Lock()

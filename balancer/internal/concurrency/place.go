@@ -19,10 +19,12 @@ const (
 type Result uint8
 
 const (
-	// Unknown says nothing about the server, as when the client has gone or was denied.
+	// Unknown says nothing about the server, as when the client has gone.
 	Unknown Result = iota
 	// Replied means that the server has done the work.
 	Replied
+	// Denied means that the server has refused the client.
+	Denied
 	// Failed means an error of the server.
 	Failed
 )
@@ -82,7 +84,10 @@ func (p *Place) End(result Result) {
 	defer l.unlock(now)
 	if wasSent := p.state == held || p.state == overdue; wasSent && result != Unknown {
 		s := sample{step: p.step, address: p.client.address, latency: errorLatency}
-		if result == Replied {
+		if result == Denied {
+			s.step = denial
+		}
+		if result != Failed {
 			s.latency = now.Sub(p.began)
 			s.isReply = true
 			s.isCalm = p.beganCalm && l.isCalm(p.step)
