@@ -13,7 +13,7 @@ import (
 var (
 	// command is a call of one of the programs in a block of commands.
 	command = regexp.MustCompile(`(?:^|[ /(])(balancer|comet)((?: +[^|&;>]+)?)`)
-	quoted  = regexp.MustCompile(`"[^"]*("|$)`) // an argument, which may be another program's command line
+	quoted  = regexp.MustCompile(`"[^"]*("|$)|'[^']*('|$)`) // an argument, which may be another program's command line
 	flag    = regexp.MustCompile(`(?:^|\s)--([a-z0-9-]+)`)
 )
 

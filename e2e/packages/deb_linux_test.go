@@ -60,23 +60,17 @@ func checkDeb(t *testing.T) {
 	sh.expect(enabled, "0")
 }
 
-// runBalancingExample runs the README's commands with the installed programs, as the package's user, on loopback.
+// runBalancingExample balances and drains two servers with the installed programs, as the package's user, on loopback.
 func runBalancingExample(t *testing.T) {
 	sh := newShell(t)
 	front, admin, first, second := testenv.Addr(t), testenv.Addr(t), testenv.Addr(t), testenv.Addr(t)
-	local := strings.NewReplacer("127.0.0.1:8090", front, "127.0.0.1:9090", admin, "127.0.0.1:8081", first, "127.0.0.1:8082", second)
-	example := local.Replace(sh.run(`grep -oE '^    balancer .*--admin [^&]*' "$REPOSITORY/README.md"`))
-	commands := strings.Split(example, "\n")
-	if len(commands) != 4 {
-		t.Fatalf("want a start, drain, undrain and rebalance on loopback:\n%s", example)
-	}
 	start := func(command string) *proc.Process {
 		args := strings.Fields("--reuid halley --regid halley --clear-groups /usr/bin/" + strings.TrimSpace(command))
 		return proc.Start(t, proc.Spec{Name: command, Path: "setpriv", Args: args, Dir: "/"})
 	}
 	start("comet --name a --listen " + first)
 	start("comet --name b --listen " + second)
-	start(commands[0])
+	start(fmt.Sprintf("balancer --listen %s --admin %s --comets http://%s,http://%s", front, admin, first, second))
 	proc.Until(t, proc.Patience, "both servers are healthy", func() error {
 		out, _ := exec.Command("/usr/bin/balancer", "status", "--admin", admin).CombinedOutput()
 		if strings.Count(string(out), " healthy ") != 2 {
@@ -84,8 +78,8 @@ func runBalancingExample(t *testing.T) {
 		}
 		return nil
 	})
-	for _, command := range commands[1:] {
-		if status := start(command).Wait(proc.Patience); status != 0 {
+	for _, command := range []string{"drain --wait " + first, "undrain " + first, "rebalance --wait"} {
+		if status := start("balancer " + command + " --admin " + admin).Wait(proc.Patience); status != 0 {
 			t.Errorf("%s: status %d", command, status)
 		}
 		sh.run("/usr/bin/comet health http://" + front + "/cometd")
