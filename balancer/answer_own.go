@@ -7,17 +7,18 @@ import (
 	"net"
 	"time"
 
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsconn"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/origins"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 // Reasons for the balancer's own answers, in addition to those for routing decisions.
@@ -215,7 +216,7 @@ func acceptUpgrade(ctx *fasthttp.RequestCtx) error {
 // answerAndClose answers the first message and closes with 1013. Its only error is a panic. After any other,
 // the client is silent or gone, or has been sent another close frame.
 func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) (panicked error) {
-	defer contain.Recover(&panicked)
+	defer panicguard.Recover(&panicked)
 	deadline := time.Now().Add(firstMessageTimeout)
 	conn.SetReadDeadline(deadline)
 	_ = conn.Read(func(_ byte, payload []byte) {

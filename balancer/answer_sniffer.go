@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lostsession"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
 )
 
@@ -136,7 +136,7 @@ func (s *sniffer) parseSessions(encoding string) (ids []string, ok bool) {
 		switch m := &messages[i]; {
 		case m.Channel != bayeux.MetaHandshake:
 		case !m.Successful:
-			s.denied, s.result = dialogue.IsFinal(m.Advice), resultOfReply(false, m.Error)
+			s.denied, s.result = wssession.IsFinal(m.Advice), resultOfReply(false, m.Error)
 		case m.ClientID != "":
 			s.result = fleet.HandshakeAccepted
 			ids = append(ids, strings.Clone(m.ClientID)) // do not retain the whole answer

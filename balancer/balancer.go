@@ -23,7 +23,7 @@ import (
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/netpoll"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/web/framing"
 )
 
@@ -161,7 +161,7 @@ func (b *Balancer) newServer() *fasthttp.Server {
 // Run follows the gossip, checks the comets, cleans up the connections to them and watches the
 // certificate files, until ctx ends.
 func (b *Balancer) Run(ctx context.Context) error {
-	if host := seam.HostOf(ctx); host != nil {
+	if host := testhook.HostOf(ctx); host != nil {
 		b.live.connector.Host.Store(&host)
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -9,11 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/halleycomet/halley/balancer/internal/shortage"
-	"github.com/halleycomet/halley/internal/net/accept"
-	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/shortage"
+	"github.com/halleycomet/halley/internal/net/accept"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // Listener is a listener for clients.
@@ -43,7 +44,7 @@ func (b *Balancer) ServeHandler(ctx context.Context, ln net.Listener, handler fa
 // handler, most requests need no goroutine. A handler of your own must see every request, so every request then needs a
 // goroutine.
 func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestHandler, listeners ...Listener) error {
-	fast, loops := b.fast, b.loops != nil && seam.HostOf(ctx) == nil
+	fast, loops := b.fast, b.loops != nil && testhook.HostOf(ctx) == nil
 	if handler != nil || !loops {
 		fast = nil
 	}

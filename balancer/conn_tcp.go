@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // tcpConn is a client's *net.TCPConn, or its counterpart on the simulated network of a test.
@@ -21,7 +21,7 @@ type tcpConn interface {
 // asTCP returns conn if it is a TCP connection without any layer on top.
 func asTCP(conn net.Conn) (tcpConn, bool) {
 	switch conn.(type) {
-	case *net.TCPConn, seam.Conn:
+	case *net.TCPConn, testhook.Conn:
 		tcp, ok := conn.(tcpConn)
 		return tcp, ok
 	}

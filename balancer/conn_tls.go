@@ -15,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/dn"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // clientTLS is a client's TLS state. It moves with the connection between the server and the event loops.
@@ -35,7 +35,7 @@ type tlsConn struct {
 // guardParser runs a part of package tls that reads what the client sends. A panic in it becomes the connection's error.
 func (c *clientTLS) guardParser(read func() error) (err error) {
 	defer func() { c.panics.reportIfPanic(err) }()
-	defer contain.Recover(&err)
+	defer panicguard.Recover(&err)
 	return read()
 }
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
-func init() { seam.RegisterCheck((*Balancer).consistencyCheck) }
+func init() { testhook.RegisterCheck((*Balancer).consistencyCheck) }
 
 // consistencyCheck reports violations of the balancer's invariants: those of the fast path's lists and
 // counts, the connection slots, the event loops and the fleet. Tests call it after each step.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -16,8 +16,8 @@ func TestDrainsOfAbsentServersAreListedAndUndrained(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=go-1", v.comet("z", answerOK).url()}
 		b, _ := v.run(cfg, nil)
-		fromAnotherBalancer := orders.Copy{Clock: 1, Comets: map[string]orders.Order{
-			"go-1": {Kind: orders.Move, At: 1}, "go-2": {Kind: orders.Undrain, At: 1}, retired: {Kind: orders.Keep, At: 1},
+		fromAnotherBalancer := drainorders.Copy{Clock: 1, Comets: map[string]drainorders.Order{
+			"go-1": {Kind: drainorders.Move, At: 1}, "go-2": {Kind: drainorders.Undrain, At: 1}, retired: {Kind: drainorders.Keep, At: 1},
 		}}
 		if err := b.fleet.MergeOrders(fromAnotherBalancer); err != nil {
 			t.Fatal(err)

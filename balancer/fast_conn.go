@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // clientState is the state of a connection on the fast path.
@@ -134,7 +134,7 @@ func (c *fastConn) closeIfStillIdle() {
 
 // readRequest reads the available bytes of a request.
 func (c *fastConn) readRequest() {
-	defer contain.RecoverMarked(c.handlePanic)
+	defer panicguard.RecoverMarked(c.handlePanic)
 	p := c.loop.events.Scratch()
 	before := copy(p, c.request)
 	n, err := c.sock.Read(p[before:])
@@ -245,7 +245,7 @@ func (c *fastConn) Abort() {
 }
 
 // handlePanic ends the connection after a panic in one of its parsers.
-func (c *fastConn) handlePanic(p *contain.Panic) {
+func (c *fastConn) handlePanic(p *panicguard.Panic) {
 	c.loop.b.panics.report(p)
 	c.Abort()
 }

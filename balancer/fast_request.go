@@ -10,7 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/web/framing"
 )
 
@@ -77,7 +77,7 @@ var (
 // parseRequest parses a request. Anything that the handler would refuse or interpret differently is left to
 // the handler. secure is the client's TLS connection, or nil.
 func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS, data []byte) (body []byte, why exitReason) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	conf := l.b.snapshot()
 	rq.conf = conf
 	if conf.TLS.RedirectPort != 0 && secure == nil {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
 	"github.com/halleycomet/halley/cluster"
 )
@@ -17,7 +17,7 @@ import (
 // stateLine is one line of JSON from a balancer to its successor. The first that has orders ends the backlog.
 type stateLine struct {
 	Sessions []sticktable.Session `json:"sessions,omitempty"`
-	Orders   *orders.Copy         `json:"orders,omitempty"`
+	Orders   *drainorders.Copy    `json:"orders,omitempty"`
 }
 
 const sessionsPerLine = 1000

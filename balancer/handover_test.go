@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -42,7 +42,7 @@ func TestSuccessorGetsTheStateAndWhatIsAdded(t *testing.T) {
 	r, w := io.Pipe()
 	go func() { w.CloseWithError(old.WriteState(ctx, w)) }()
 	err := next.ReadState(r, func() {
-		if n, o := next.stickTable.Len(), next.fleet.Orders().Comets["a"]; n != 2500 || o.Kind != orders.Keep {
+		if n, o := next.stickTable.Len(), next.fleet.Orders().Comets["a"]; n != 2500 || o.Kind != drainorders.Keep {
 			t.Errorf("caught up with %d sessions and the order %v", n, o)
 		}
 		old.stickTable.Learn("late", tag)
@@ -50,7 +50,7 @@ func TestSuccessorGetsTheStateAndWhatIsAdded(t *testing.T) {
 		stop()
 	})
 	got, _ := next.stickTable.Find("late")
-	if o := next.fleet.Orders().Comets["a"]; err != nil || got != tag || o.Kind != orders.Move {
+	if o := next.fleet.Orders().Comets["a"]; err != nil || got != tag || o.Kind != drainorders.Move {
 		t.Errorf("%v; the late session is at %q, the order is %v", err, got, o)
 	}
 }
@@ -62,7 +62,7 @@ func FuzzStateOfAnotherBalancer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		b.drains.receiveReport(text)
 		_ = b.ReadState(bytes.NewReader(text), func() {})
-		if len(b.drains.peers.reports) > maxPeers || len(b.drains.buildReport().Orders.Comets) > 2*orders.Limit {
+		if len(b.drains.peers.reports) > maxPeers || len(b.drains.buildReport().Orders.Comets) > 2*drainorders.Limit {
 			t.Error("the state has outgrown its limits")
 		}
 	})

@@ -8,11 +8,11 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/concurrency"
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
@@ -148,7 +148,7 @@ func (s *webSocket) watchSubscribe() {
 }
 
 // endSubscribeByReply frees the place of a subscribe if the server's messages have, or may have, its reply.
-func (s *webSocket) endSubscribeByReply(r *dialogue.CometResult) {
+func (s *webSocket) endSubscribeByReply(r *wssession.CometResult) {
 	switch o := s.owner; {
 	case o.place == nil, s.state != socketRelaying:
 	case !s.dialogue.Subscribing():
@@ -170,7 +170,7 @@ func (o *tunnelOwner) endHandshake(result fleet.HandshakeResult) {
 }
 
 // endHandshakeByReply ends the timed handshake if the server's messages have, or may have, its reply.
-func (o *tunnelOwner) endHandshakeByReply(r *dialogue.CometResult) {
+func (o *tunnelOwner) endHandshakeByReply(r *wssession.CometResult) {
 	switch {
 	case o.watched == nil:
 	case r.HandshakeReplied:

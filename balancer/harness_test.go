@@ -16,16 +16,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 )
 
 // The harness_*_test.go files have the helpers that several test files share. They run balancers in front of fake comets.
@@ -101,7 +102,7 @@ func liveOf(t *testing.T, cfg Config) *liveConfig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if host := seam.HostOf(testenv.Context(t)); host != nil {
+	if host := testhook.HostOf(testenv.Context(t)); host != nil {
 		l.connector.Host.Store(&host) // as Run does
 	}
 	return l

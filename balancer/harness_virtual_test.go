@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -60,7 +60,7 @@ func (v virtualNet) run(cfg Config, members Members) (*testBalancer, net.Conn) {
 		v.t.Fatal(err)
 	}
 	ln := v.listen("balancer")
-	ctx, cancel := context.WithCancel(seam.WithHost(context.Background(), v.network.Host("balancer")))
+	ctx, cancel := context.WithCancel(testhook.WithHost(context.Background(), v.network.Host("balancer")))
 	var wg sync.WaitGroup
 	wg.Go(func() { b.Run(ctx) })
 	wg.Go(func() { b.Serve(ctx, ln) })

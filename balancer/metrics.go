@@ -4,10 +4,11 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/halleycomet/halley/internal/loglimit"
-	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // metrics are the counters of a balancer.
@@ -238,14 +239,14 @@ func newPanicReporter(log *zap.Logger) *panicReporter {
 	})}
 }
 
-func (r *panicReporter) report(p *contain.Panic) {
+func (r *panicReporter) report(p *panicguard.Panic) {
 	r.count.Inc()
 	r.limit.Log(r.log, zap.ErrorLevel, "panic in a parser; its connection is closed", zap.Any("panic", p.Value), zap.ByteString("stack", p.Stack))
 }
 
 // reportIfPanic reports err if it is a panic.
 func (r *panicReporter) reportIfPanic(err error) {
-	if p, ok := errors.AsType[*contain.Panic](err); ok {
+	if p, ok := errors.AsType[*panicguard.Panic](err); ok {
 		r.report(p)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -44,7 +44,7 @@ type Messenger interface {
 type peerReport struct {
 	From   string                   `json:"from"` // the sender's tag
 	Ready  bool                     `json:"ready"`
-	Orders orders.Copy              `json:"orders"`
+	Orders drainorders.Copy         `json:"orders"`
 	Drains map[string]DrainProgress `json:"drains,omitempty"`
 	rebalanceReport
 

@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/orders"
-	"github.com/halleycomet/halley/balancer/internal/spread"
+	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -80,13 +80,13 @@ type rebalancer struct {
 	census atomic.Pointer[census]
 	round  atomic.Pointer[rebalanceRound]
 
-	queued atomic.Int64 // the orders.Stamp at which the present run began; 0 if there is none
+	queued atomic.Int64 // the drainorders.Stamp at which the present run began; 0 if there is none
 
 	mu sync.Mutex
 	// Guarded by mu.
-	status   *RebalanceStatus // replaced, never changed
-	order    rebalanceOrder   // the latest that was given at this balancer
-	followed orders.Stamp     // of the latest order, wherever it was given
+	status   *RebalanceStatus  // replaced, never changed
+	order    rebalanceOrder    // the latest that was given at this balancer
+	followed drainorders.Stamp // of the latest order, wherever it was given
 }
 
 // publishStatus publishes the status of a rebalancing. An automatic one that has just begun gives way to one that was
@@ -141,8 +141,8 @@ const (
 )
 
 // loadOf returns the load of a comet, with Clients left at 0.
-func loadOf(c *fleet.Comet, automatic bool) spread.Load {
-	return spread.Load{
+func loadOf(c *fleet.Comet, automatic bool) rebalanceplan.Load {
+	return rebalanceplan.Load{
 		Weight: max(c.Weight(), 1), // a reload may just have made it 0
 		Closed: c.Is(lifecycle.Full) || (automatic && c.FullWithin(avoidFullTime)),
 	}
@@ -177,13 +177,13 @@ func (w *loadWatch) sampleAndCheck(m *drainManager, now time.Time, after time.Du
 	if now.Sub(w.began).Seconds() < after.Seconds()*w.jitter*float64(int(1)<<w.backoff) {
 		return false
 	}
-	loads := make([]spread.Load, len(sharers))
+	loads := make([]rebalanceplan.Load, len(sharers))
 	for i, c := range sharers {
 		loads[i] = loadOf(c, true)
 		loads[i].Clients = (w.sums[c] + w.samples/2) / w.samples
 	}
 	w.restart(now)
-	plan := spread.Even(loads)
+	plan := rebalanceplan.Even(loads)
 	return plan.Worthwhile(loads) && plan.Moves() >= minAutomaticMoves
 }
 
@@ -270,7 +270,7 @@ func (r *rebalancing) run(ctx context.Context) {
 		}
 		comets := m.fleet.Snapshot().LoadSharingComets()
 		loads := r.countLoads(comets)
-		plan := spread.Even(loads)
+		plan := rebalanceplan.Even(loads)
 		if !slices.Equal(before, r.conditions) {
 			r.budget = plan.Moves() + plan.Moves()/5
 		}
@@ -316,15 +316,15 @@ func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 }
 
 // countLoads returns the loads of the comets, and notes in the status how far they are from even.
-func (r *rebalancing) countLoads(comets []*fleet.Comet) []spread.Load {
-	loads, ideal := make([]spread.Load, len(comets)), make([]spread.Load, len(comets))
+func (r *rebalancing) countLoads(comets []*fleet.Comet) []rebalanceplan.Load {
+	loads, ideal := make([]rebalanceplan.Load, len(comets)), make([]rebalanceplan.Load, len(comets))
 	for i, c := range comets {
 		ideal[i] = loadOf(c, r.status.Automatic)
 		loads[i] = ideal[i]
 		loads[i].Clients, loads[i].Fixed = r.census.countClients(c)
 		ideal[i].Clients = loads[i].Clients
 	}
-	plan := spread.Even(ideal)
+	plan := rebalanceplan.Even(ideal)
 	r.status.Even, r.status.Left, r.status.Unmovable = !plan.Worthwhile(ideal), plan.Moves(), 0
 	for i, change := range plan {
 		if change < 0 && !r.status.Even {

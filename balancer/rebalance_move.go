@@ -9,11 +9,11 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/spread"
+	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -51,7 +51,7 @@ type moveSource struct {
 // moveTarget is a comet that takes clients.
 type moveTarget struct {
 	comet       *fleet.Comet
-	load        spread.Load // before the round
+	load        rebalanceplan.Load // before the round
 	quota, took int
 }
 
@@ -59,12 +59,12 @@ type moveTarget struct {
 // open, or by its cookie. If it has neither, any session that would be placed by load does as well.
 type moveTicket struct {
 	to       *fleet.Comet
-	dialogue *dialogue.Dialogue
+	dialogue *wssession.Dialogue
 	browser  clientKey
 	issued   time.Time
 }
 
-func (m *drainManager) newRebalanceRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
+func (m *drainManager) newRebalanceRound(comets []*fleet.Comet, loads []rebalanceplan.Load, plan rebalanceplan.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
 	ro := &rebalanceRound{fleet: m.fleet, budget: budget}
 	for i, c := range comets {
 		switch n := plan[i]; {

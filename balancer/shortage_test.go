@@ -10,18 +10,19 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
 
 // exhaustedHost fails all dials for a time.
 type exhaustedHost struct {
-	seam.Host
+	testhook.Host
 	until time.Time
 	err   error
 }
@@ -58,7 +59,7 @@ func TestShortageIsNoFaultOfTheComet(t *testing.T) {
 					}
 				}
 				end := time.Now().Add(30 * time.Second)
-				var host seam.Host = exhaustedHost{v.network.Host("balancer"), end, err}
+				var host testhook.Host = exhaustedHost{v.network.Host("balancer"), end, err}
 				b.live.connector.Host.Store(&host)
 				expect(handshakeBody, "503::no_comet")
 				expect(publishBody("1", a.clientID()), "503::no_comet")

@@ -9,13 +9,13 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
@@ -48,7 +48,7 @@ type webSocket struct {
 	tls         *clientTLS
 
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
-	dialogue         dialogue.Dialogue
+	dialogue         wssession.Dialogue
 	owner            *tunnelOwner // of the current tunnel
 	firstFrames      []byte       // the client's first bytes in a tunnel, until it is clear which comet gets them
 	savedHandshake   string       // see saveHandshake
@@ -114,7 +114,7 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 		return nil
 	}
 	negotiated, known := wsframe.ReadNegotiated(upstream.Header(head, "Sec-WebSocket-Extensions"))
-	dlg, ok := dialogue.New(negotiated)
+	dlg, ok := wssession.New(negotiated)
 	if !known || !ok {
 		return nil
 	}
@@ -207,7 +207,7 @@ func (s *webSocket) leavesForFirstMessage(messages []bayeux.Message, mayLeave bo
 
 // passToComet follows the frames in v.Pass, which the present comet is about to get. wasIdle says that they begin with a
 // message, and that the client awaited no reply. A handshake by itself is held back if another comet should get it.
-func (s *webSocket) passToComet(v tunnel.Verdict, sent *dialogue.ClientResult, wasIdle, mayLeave bool) tunnel.Verdict {
+func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, wasIdle, mayLeave bool) tunnel.Verdict {
 	single := wasIdle && sent.Completed == 1
 	if sent.Handshake {
 		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage

@@ -17,15 +17,16 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
 
 // A WebSocket outlives its comet: its client is told to handshake, and has its next session on another comet.
@@ -447,7 +448,7 @@ func TestPanicInATLSHandshakeEndsItsConnection(t *testing.T) {
 		cfg.Log = zap.New(core)
 		s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
 		faulty := s.certs.server.Clone()
-		faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(contain.Drill) }
+		faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(panicguard.Drill) }
 		ln := testenv.Listen(t)
 		go tls.Client(testenv.Dial(t, ln.Addr().String()), s.client).Handshake()
 		conn, err := ln.Accept()

@@ -9,15 +9,15 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/movewire"
@@ -235,7 +235,7 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 // replyAndPark answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo reply.Func) {
 	s.moving.origin, s.moving.returning = nil, false
-	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
+	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
 		return s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte { return b.refuseOnSocket(messages, replyTo) })
 	})
 }
@@ -243,28 +243,28 @@ func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo 
 // returnToFirstComet returns a WebSocket to its first comet, which then gets the client's message and answers it.
 func (b *Balancer) returnToFirstComet(ctx *fasthttp.RequestCtx, s *webSocket) {
 	s.moving.returning, s.redirects = true, maxRedirects
-	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
+	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
 		s.moving.waitingFrames = early
-		return dialogue.Answers{Progress: dialogue.Progress{Read: len(early)}}
+		return wssession.Answers{Progress: wssession.Progress{Read: len(early)}}
 	})
 }
 
 // parkSocket ends a repeated upgrade by returning its WebSocket to an event loop. take gets the frames that no comet has
 // read; the loop goes on with those that it leaves.
-func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) dialogue.Answers) {
+func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) wssession.Answers) {
 	headers.ResetResponse(ctx)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
 		c := clientConnOf(unwrapHijacked(conn))
-		defer contain.RecoverMarked(func(p *contain.Panic) { b.panics.report(p); c.Close() })
+		defer panicguard.RecoverMarked(func(p *panicguard.Panic) { b.panics.report(p); c.Close() })
 		early := readBuffered(conn)
 		a := take(early)
 		at := c.toClientSocket()
 		at.slot, at.detached, at.frames, at.unread = c.slot.retain(), s, a.Frames, early[a.Read:]
-		if a.Ended == dialogue.Unreadable || (c.slot != nil && c.slot.released.Load()) { // it was evicted
+		if a.Ended == wssession.Unreadable || (c.slot != nil && c.slot.released.Load()) { // it was evicted
 			at.frames, at.closeAfterFrames = append(at.frames, wsframe.CloseFrame(wsframe.Restart)...), true
 		}
-		at.closeAfterFrames = at.closeAfterFrames || a.Ended == dialogue.ClientClosed
+		at.closeAfterFrames = at.closeAfterFrames || a.Ended == wssession.ClientClosed
 		if !c.handoff.loop.adoptConn(at, true, nil) {
 			c.slot.release()
 			c.Close()
@@ -337,7 +337,7 @@ func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
 
 // serveDetached is called when the socket is readable or writable.
 func (c *fastConn) serveDetached() {
-	defer contain.RecoverMarked(c.handlePanic)
+	defer panicguard.RecoverMarked(c.handlePanic)
 	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
 		if s := c.detached; len(s.moving.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
@@ -364,10 +364,10 @@ func (c *fastConn) handleFrames(p []byte) {
 	a := s.dialogue.AnswerWithoutComet(p, s.replyWithoutComet)
 	c.sock.Spend(a.Work)
 	switch {
-	case a.Ended == dialogue.ClientClosed:
+	case a.Ended == wssession.ClientClosed:
 		c.closeAfterWrite = true
 		c.writeFrames(a.Frames)
-	case a.Ended == dialogue.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
+	case a.Ended == wssession.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
 		c.writeFrames(a.Frames)
 		c.closeDetached(wsframe.Restart, closedRefused)
 	default:

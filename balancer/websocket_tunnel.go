@@ -13,14 +13,14 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/concurrency"
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
@@ -165,9 +165,9 @@ type tunnelOwner struct {
 	messages    prometheus.Counter
 	slot        *connSlot // the client connection's slot
 	endLoad     func()
-	dialogue    *dialogue.Dialogue // nil if the WebSocket is not read
-	clientMoved bool               // the WebSocket continues without the comet
-	absence     movewire.Absence   // what the comet has said of the session in its close frame
+	dialogue    *wssession.Dialogue // nil if the WebSocket is not read
+	clientMoved bool                // the WebSocket continues without the comet
+	absence     movewire.Absence    // what the comet has said of the session in its close frame
 	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.
 	placedForHandshake bool
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
@@ -255,7 +255,7 @@ func (o *tunnelOwner) OnCometClose(reason []byte) {
 }
 
 // OnPanic reports a panic in a parser.
-func (o *tunnelOwner) OnPanic(p *contain.Panic) { o.b.panics.report(p) }
+func (o *tunnelOwner) OnPanic(p *panicguard.Panic) { o.b.panics.report(p) }
 
 // OnEnd records the tunnel.
 func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {

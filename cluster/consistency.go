@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
-func init() { seam.RegisterCheck((*Cluster).consistencyCheck) }
+func init() { testhook.RegisterCheck((*Cluster).consistencyCheck) }
 
 // consistencyCheck reports contradictions in the membership state. Tests call it only before or after
 // Run, because the updater owns the table during Run.

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -102,7 +102,7 @@ func start(tb testing.TB, net *network, cfg Config) *node {
 	ctx := context.Background()
 	if net != nil {
 		host := net.hostOf(cfg)
-		ctx, cfg.Bind = seam.WithHost(ctx, host), host.Addr(gossipPort)
+		ctx, cfg.Bind = testhook.WithHost(ctx, host), host.Addr(gossipPort)
 	} else if cfg.Bind == anyPort {
 		// The others go on dialling a node that has ended, and must not find one of another test there.
 		cfg.Bind = testenv.Addr(tb)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // sockets is a node's port for UDP and TCP. Its channels must be read until Shutdown has returned.
@@ -37,7 +37,7 @@ const bindTries = 20
 
 // bindSockets opens the sockets. Port 0 means any port.
 func bindSockets(ctx context.Context, ip netip.Addr, port int, logger *log.Logger) (sockets, error) {
-	if host := seam.HostOf(ctx); host != nil {
+	if host := testhook.HostOf(ctx); host != nil {
 		return bindSimulated(host, netip.AddrPortFrom(ip, uint16(port)))
 	}
 	cfg := &memberlist.NetTransportConfig{BindAddrs: []string{ip.String()}, BindPort: port, Logger: logger}
@@ -54,7 +54,7 @@ func bindSockets(ctx context.Context, ip netip.Addr, port int, logger *log.Logge
 
 // simulatedSockets are those of a host in a test.
 type simulatedSockets struct {
-	seam.Host
+	testhook.Host
 	tcp     net.Listener
 	udp     net.PacketConn
 	packets chan *memberlist.Packet
@@ -62,7 +62,7 @@ type simulatedSockets struct {
 	readers sync.WaitGroup
 }
 
-func bindSimulated(host seam.Host, addr netip.AddrPort) (sockets, error) {
+func bindSimulated(host testhook.Host, addr netip.AddrPort) (sockets, error) {
 	tcp, err := host.Listen(addr.String())
 	if err != nil {
 		return nil, err

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 func init() {
 	// Not for a comet that is in the middle of its shutdown.
-	seam.RegisterCheck(func(s *Server) error {
+	testhook.RegisterCheck(func(s *Server) error {
 		if s.stopped.Load() {
 			return errors.Join(s.consistencyCheck(), s.leftoverCheck())
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -61,13 +61,13 @@ func (w *world) comet(change ...func(*comet.Config)) *reader {
 	w.must(err)
 	ln, err := r.host.Listen(":80")
 	w.must(err)
-	ctx, stop := context.WithCancel(seam.WithHost(context.Background(), r.host))
+	ctx, stop := context.WithCancel(testhook.WithHost(context.Background(), r.host))
 	done := make(chan error)
 	go func() { done <- r.Serve(ctx, ln) }()
 	w.Cleanup(func() {
 		stop()
 		w.must(<-done)
-		w.must(seam.Check(r.Server))
+		w.must(testhook.Check(r.Server))
 	})
 	w.comets = append(w.comets, r)
 	synctest.Wait()
@@ -127,7 +127,7 @@ func (w *world) settle() {
 	for slices.ContainsFunc(w.users, (*user).readOne) {
 	}
 	for _, r := range w.comets {
-		w.must(seam.Check(r.Server))
+		w.must(testhook.Check(r.Server))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // logTask is a task that writes a log line on behalf of code that holds a lock.
@@ -99,7 +99,7 @@ func slogAttrs(fields []zapcore.Field) []slog.Attr {
 
 // parserPanicked logs and counts a panic in a parser of one connection, which the caller ends. The input
 // that causes it can be sent again at will, so the log is limited.
-func (s *Server) parserPanicked(remote net.Addr, fault *contain.Panic) {
+func (s *Server) parserPanicked(remote net.Addr, fault *panicguard.Panic) {
 	s.countRefusal(RefusedPanic, zap.Stringer("remote", remote))
 	s.panicWarnings.Log(s.log, zap.ErrorLevel, "panic while reading from a client; closing its connection",
 		zap.Stringer("remote", remote), zap.Any("panic", fault.Value), zap.ByteString("stack", fault.Stack))
@@ -108,13 +108,13 @@ func (s *Server) parserPanicked(remote net.Addr, fault *contain.Panic) {
 // panicReporter has the connections of a [TLSListener] report the panics of TLS that end them.
 type panicReporter struct {
 	net.Listener
-	report func(net.Addr, *contain.Panic)
+	report func(net.Addr, *panicguard.Panic)
 }
 
 func (r panicReporter) Accept() (net.Conn, error) {
 	conn, err := r.Listener.Accept()
 	if secured, ok := conn.(interface {
-		OnPanic(func(net.Addr, *contain.Panic))
+		OnPanic(func(net.Addr, *panicguard.Panic))
 	}); ok {
 		secured.OnPanic(r.report)
 	}

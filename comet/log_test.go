@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -39,7 +39,7 @@ type drillConn struct {
 
 func (c drillConn) RemoteAddr() net.Addr {
 	if c.armed.Swap(false) {
-		panic(contain.Drill)
+		panic(panicguard.Drill)
 	}
 	return c.Conn.RemoteAddr()
 }
@@ -80,7 +80,7 @@ func TestTLSPanicEndsOneConnection(t *testing.T) {
 	var drilled atomic.Bool
 	server.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		if !drilled.Swap(true) {
-			panic(contain.Drill)
+			panic(panicguard.Drill)
 		}
 		return nil, nil
 	}

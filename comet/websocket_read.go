@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/sleep"
@@ -118,7 +118,7 @@ func (k *socket) handleInput(p []byte, err error) bool {
 
 // nextFrame is the decoder's Next, with a panic as an error.
 func (k *socket) nextFrame(p []byte) (got wsframe.Message, rest []byte, err error) {
-	defer contain.Recover(&err)
+	defer panicguard.Recover(&err)
 	return k.decoder.Next(p)
 }
 
@@ -157,7 +157,7 @@ func (k *socket) handleEOF(inOrder bool) {
 // refuseInvalidFrame answers a framing violation, or a panic of a parser. Further input is discarded until the
 // client closes too.
 func (k *socket) refuseInvalidFrame(violation error) {
-	switch fault, panicked := errors.AsType[*contain.Panic](violation); {
+	switch fault, panicked := errors.AsType[*panicguard.Panic](violation); {
 	case panicked:
 		k.srv.parserPanicked(k.conn.RemoteAddr(), fault)
 		k.close(wsframe.InternalError, "internal error")
@@ -229,7 +229,7 @@ func (k *socket) closeRead() {
 // receiveText handles a message, decompressed within the limit. The error is a panic in inflating or
 // parsing it, where no lock is held; one in handling its messages does not get past Server.handleFrame.
 func (k *socket) receiveText(got wsframe.Message) (fault error) {
-	defer contain.Recover(&fault)
+	defer panicguard.Recover(&fault)
 	limit := k.decoder.Limit
 	if !got.Deflated {
 		k.srv.parseFrame(k, got.Payload)

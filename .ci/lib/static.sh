@@ -35,7 +35,7 @@ javascript() {
 	done
 	.ci/js/node_modules/.bin/tsc -p .ci/js || status=1
 	.ci/js/node_modules/.bin/tsc -p .ci/js/tsconfig.pages.json || status=1
-	.ci/js/node_modules/.bin/tsc --allowJs --noEmit --strict --target es2020 --lib es2020,dom cmd/balancer/internal/show/page/resume.js || status=1
+	.ci/js/node_modules/.bin/tsc --allowJs --noEmit --strict --target es2020 --lib es2020,dom cmd/balancer/internal/demopage/page/resume.js || status=1
 	.ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --target es2022 --lib es2022,dom cmd/balancer/page/summary.js || status=1
 	.ci/js/node_modules/.bin/biome lint --error-on-warnings --config-path .ci/js cmd/balancer/page/*.js || status=1
 	.ci/js/node_modules/.bin/biome check --error-on-warnings --config-path .ci/js comet/js/{src,build.mjs,halley.d.ts,halley.d.mts} testdata/clients/resume \

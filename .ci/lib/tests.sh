@@ -38,7 +38,7 @@ portable() {
 # Outside e2e, the demo's page is tested with Node, and the subjects of certificates with OpenSSL.
 e2e() {
 	go_test -p 3 -timeout 20m "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
-		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/show ./balancer/internal/dn
+		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn
 }
 
 # packages_with PATTERN TAGS: the directories whose tests have such a line. It spares linking the tests of all others.

@@ -16,7 +16,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -75,7 +75,7 @@ func (s *stage) replaceComet() {
 	host := s.network.Host("comet")
 	ln, err := host.Listen(":80")
 	s.must(err)
-	ctx, cancel := context.WithCancel(seam.WithHost(context.Background(), host))
+	ctx, cancel := context.WithCancel(testhook.WithHost(context.Background(), host))
 	var serving sync.WaitGroup
 	serving.Go(func() { server.Serve(ctx, ln) })
 	s.server, s.stop = server, func() { s.cut(); synctest.Wait(); cancel(); serving.Wait() }

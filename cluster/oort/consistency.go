@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
-func init() { seam.RegisterCheck((*Cloud).consistencyCheck) }
+func init() { testhook.RegisterCheck((*Cloud).consistencyCheck) }
 
 // consistencyCheck reports contradictions in the cloud's state. It compares peers with sessions, links
 // with their states, and interests with subscriptions, and looks for waiters that should have been

@@ -20,7 +20,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -136,7 +136,7 @@ func start(t *testing.T, p plan) *node {
 	cfg.ConfirmTimeout = confirmTimeout
 	ctx := context.WithoutCancel(t.Context())
 	if host != nil {
-		ctx, cfg.Dial = seam.WithHost(ctx, host), host.DialContext
+		ctx, cfg.Dial = testhook.WithHost(ctx, host), host.DialContext
 	} else {
 		cfg.MinBackoff, cfg.MaxBackoff = 10*time.Millisecond, 100*time.Millisecond
 		cfg.ConfirmTimeout = patience(t)

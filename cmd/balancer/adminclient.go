@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
@@ -78,7 +78,7 @@ func dialAddr(addr string) string {
 
 // httpClient returns a client for the host and the proxies of ctx.
 func (a *adminClient) httpClient(ctx context.Context) *http.Client {
-	return &http.Client{Transport: &http.Transport{Proxy: cli.Proxy(ctx, a.token != ""), DialContext: seam.DialFunc(ctx), DisableKeepAlives: true}}
+	return &http.Client{Transport: &http.Transport{Proxy: cli.Proxy(ctx, a.token != ""), DialContext: testhook.DialFunc(ctx), DisableKeepAlives: true}}
 }
 
 // requestJSON sends a request and decodes the answer.

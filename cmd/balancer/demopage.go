@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 )
 
 // demoFleet gives the demo page access to the comets.
@@ -33,8 +33,8 @@ func (p *process) addDemoPage(ctx context.Context) (err error) {
 		at = p.listeners.TLS
 	}
 	b := &p.set.balancer
-	p.demoPage, err = show.New(context.WithoutCancel(ctx), show.Config{
-		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: show.OwnURL(scheme, at.Addr(), b.Path), Log: p.log,
+	p.demoPage, err = demopage.New(context.WithoutCancel(ctx), demopage.Config{
+		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: demopage.OwnURL(scheme, at.Addr(), b.Path), Log: p.log,
 		Rebalancing: func() bool { return p.balancer.Rebalancing().UnderWay() }, TagOfSession: p.balancer.TagOfSession,
 	})
 	if err != nil {
@@ -45,11 +45,11 @@ func (p *process) addDemoPage(ctx context.Context) (err error) {
 }
 
 // Comets returns one comet per name. A comet that restarts is known twice for a moment.
-func (f *demoFleet) Comets() []show.Comet {
-	var all []show.Comet
+func (f *demoFleet) Comets() []demopage.Comet {
+	var all []demopage.Comet
 	for _, s := range f.balancer.Comets() {
 		comet := pageComet(&s, f.containers.displayName(&s))
-		at := slices.IndexFunc(all, func(other show.Comet) bool { return other.Name == comet.Name })
+		at := slices.IndexFunc(all, func(other demopage.Comet) bool { return other.Name == comet.Name })
 		switch {
 		case at < 0:
 			all = append(all, comet)
@@ -57,7 +57,7 @@ func (f *demoFleet) Comets() []show.Comet {
 			all[at] = comet
 		}
 	}
-	slices.SortFunc(all, func(a, b show.Comet) int {
+	slices.SortFunc(all, func(a, b demopage.Comet) int {
 		return cmp.Or(cmp.Compare(len(a.Label), len(b.Label)), cmp.Compare(a.Label, b.Label)) // comet-10 comes after comet-9
 	})
 	return all
@@ -69,8 +69,8 @@ const dockerRestartTime = 30 * time.Second
 
 // pageComet returns a comet as the page displays it. One that is down has no sessions, even if its
 // clients have not noticed yet.
-func pageComet(s *balancer.CometStatus, label string) show.Comet {
-	comet := show.Comet{Name: s.Name, Label: label, URL: s.URL, State: s.State, Drains: len(s.Drains) > 0}
+func pageComet(s *balancer.CometStatus, label string) demopage.Comet {
+	comet := demopage.Comet{Name: s.Name, Label: label, URL: s.URL, State: s.State, Drains: len(s.Drains) > 0}
 	if s.State != balancer.Down.String() {
 		comet.Running, comet.Tag, comet.Sessions = true, s.Tag, int(s.Load)
 	} else {
@@ -79,11 +79,11 @@ func pageComet(s *balancer.CometStatus, label string) show.Comet {
 	return comet
 }
 
-func (f *demoFleet) findComet(name string) (show.Comet, error) {
+func (f *demoFleet) findComet(name string) (demopage.Comet, error) {
 	all := f.Comets()
-	at := slices.IndexFunc(all, func(c show.Comet) bool { return c.Name == name })
+	at := slices.IndexFunc(all, func(c demopage.Comet) bool { return c.Name == name })
 	if at < 0 {
-		return show.Comet{}, show.ErrNoComet
+		return demopage.Comet{}, demopage.ErrNoComet
 	}
 	return all[at], nil
 }
@@ -98,12 +98,12 @@ func (f *demoFleet) Kill(name string) error {
 	case err != nil:
 		return err
 	case !comet.Running:
-		return fmt.Errorf("%w: it is not running", show.ErrNotNow)
+		return fmt.Errorf("%w: it is not running", demopage.ErrNotNow)
 	case comet.Tag == "" || f.kill == nil:
-		return fmt.Errorf("%w: only a comet that gossips can be killed from here", show.ErrNotNow)
+		return fmt.Errorf("%w: only a comet that gossips can be killed from here", demopage.ErrNotNow)
 	}
 	if err := f.kill(comet.Tag); err != nil {
-		return fmt.Errorf("%w: %w", show.ErrNotNow, err)
+		return fmt.Errorf("%w: %w", demopage.ErrNotNow, err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
@@ -113,7 +113,7 @@ func (f *demoFleet) Kill(name string) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s is still running, because it was not started with --demo-kill", show.ErrNotNow, comet.Label)
+			return fmt.Errorf("%w: %s is still running, because it was not started with --demo-kill", demopage.ErrNotNow, comet.Label)
 		}
 	}
 	return nil
@@ -137,16 +137,16 @@ func (f *demoFleet) Start(name string) error {
 	case comet.Drains:
 		return pageError(f.balancer.Undrain(name))
 	}
-	return fmt.Errorf("%w: the comet can only be started by whatever runs it, such as Docker", show.ErrNotNow)
+	return fmt.Errorf("%w: the comet can only be started by whatever runs it, such as Docker", demopage.ErrNotNow)
 }
 
-// pageError translates the balancer's errors into those of package show.
+// pageError translates the balancer's errors into those of package demopage.
 func pageError(err error) error {
 	switch {
 	case errors.Is(err, balancer.ErrNoSuchComet):
-		return show.ErrNoComet
+		return demopage.ErrNoComet
 	case errors.Is(err, balancer.ErrLastComet), errors.Is(err, balancer.ErrStillDrains):
-		return fmt.Errorf("%w: %w", show.ErrNotNow, err)
+		return fmt.Errorf("%w: %w", demopage.ErrNotNow, err)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -220,7 +220,7 @@ func TestKillFromThePage(t *testing.T) {
 		willing, listed := fakeServer(t), fakeComet(t)
 		c := newDemoFleet(t, listed, cluster.Node{Name: "firm", Tag: "firm0000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "willing", Tag: "willing0", URL: willing.URL + "/cometd"})
 		c.awaitStates(t, "healthy", "healthy", "healthy")
-		refuses(t, "without gossip", c.Kill("firm"), show.ErrNotNow, "only a comet that gossips")
+		refuses(t, "without gossip", c.Kill("firm"), demopage.ErrNotNow, "only a comet that gossips")
 		var asked []string
 		broken := errors.New("the gossip is broken")
 		c.kill = func(tag string) error {
@@ -233,14 +233,14 @@ func TestKillFromThePage(t *testing.T) {
 			}
 			return nil
 		}
-		refuses(t, "of nobody", c.Kill("none"), show.ErrNoComet, "")
-		refuses(t, "of one that is listed", c.Kill(listed), show.ErrNotNow, "only a comet that gossips")
-		refuses(t, "by a broken gossip", c.Kill("willing"), show.ErrNotNow, broken.Error())
+		refuses(t, "of nobody", c.Kill("none"), demopage.ErrNoComet, "")
+		refuses(t, "of one that is listed", c.Kill(listed), demopage.ErrNotNow, "only a comet that gossips")
+		refuses(t, "by a broken gossip", c.Kill("willing"), demopage.ErrNotNow, broken.Error())
 		if err := c.Kill("willing"); err != nil {
 			t.Error(err)
 		}
-		refuses(t, "of one that is down", c.Kill("willing"), show.ErrNotNow, "it is not running")
-		refuses(t, "of one that goes on", c.Kill("firm"), show.ErrNotNow, "firm is still running, because it was not started with --demo-kill")
+		refuses(t, "of one that is down", c.Kill("willing"), demopage.ErrNotNow, "it is not running")
+		refuses(t, "of one that goes on", c.Kill("firm"), demopage.ErrNotNow, "firm is still running, because it was not started with --demo-kill")
 		if want := []string{"willing0", "willing0", "firm0000"}; !slices.Equal(asked, want) {
 			t.Errorf("asked %q, want %q", asked, want)
 		}
@@ -258,13 +258,13 @@ func TestDrainFromThePage(t *testing.T) {
 		if all := c.Comets(); !all[0].Drains || all[1].Drains {
 			t.Errorf("%+v", all)
 		}
-		refuses(t, "drain of the last", c.Drain("b"), show.ErrNotNow, balancer.ErrLastComet.Error())
-		refuses(t, "drain of nobody", c.Drain("none"), show.ErrNoComet, "")
+		refuses(t, "drain of the last", c.Drain("b"), demopage.ErrNotNow, balancer.ErrLastComet.Error())
+		refuses(t, "drain of nobody", c.Drain("none"), demopage.ErrNoComet, "")
 		if err := c.Start("a"); err != nil || c.Comets()[0].Drains {
 			t.Errorf("%v, %+v", err, c.Comets())
 		}
-		refuses(t, "start of one that runs", c.Start("a"), show.ErrNotNow, "the comet can only be started by whatever runs it")
-		refuses(t, "start of nobody", c.Start("none"), show.ErrNoComet, "")
+		refuses(t, "start of one that runs", c.Start("a"), demopage.ErrNotNow, "the comet can only be started by whatever runs it")
+		refuses(t, "start of nobody", c.Start("none"), demopage.ErrNoComet, "")
 	})
 }
 

@@ -10,8 +10,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/cmd/balancer/internal/history"
-	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
@@ -39,7 +39,7 @@ type overview struct {
 	// Interval is the time between two points of History, in seconds.
 	Interval float64          `json:"interval"`
 	History  []history.Series `json:"history"`
-	Events   []recent.Line    `json:"events"`
+	Events   []eventlog.Line  `json:"events"`
 }
 
 // The history covers 15 minutes and at most 100 comets.
@@ -55,7 +55,7 @@ type observer struct {
 	balancer   *balancer.Balancer
 	containers *containerNames
 	metrics    prometheus.Gatherer
-	events     *recent.Lines
+	events     *eventlog.Lines
 	history    *history.History
 
 	// owned by run
@@ -66,7 +66,7 @@ type observer struct {
 // cometTotals counts a comet's answers so far.
 type cometTotals struct{ requests, messages, timed, seconds float64 }
 
-func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gatherer, events *recent.Lines) *observer {
+func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gatherer, events *eventlog.Lines) *observer {
 	return &observer{balancer: b, containers: c, metrics: metrics, events: events, history: history.New(overviewPoints, overviewNames)}
 }
 
@@ -81,7 +81,7 @@ func (o *observer) buildOverview() any {
 	}
 	return overview{
 		Now: time.Now(), Version: cli.Version(), Comets: comets, AbsentDrains: o.balancer.AbsentDrains(), Rebalancing: o.balancer.Rebalancing(),
-		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: recent.Events(o.events.List(), labels),
+		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: eventlog.Events(o.events.List(), labels),
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
+	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/cmd/balancer/internal/handover"
-	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/sdnotify"
@@ -38,7 +38,7 @@ func serveCommand() cli.Command {
 			set := declareServe(s)
 			return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
 				log, level := set.Log(call, "balancer")
-				events := recent.New(overviewEvents)
+				events := eventlog.New(overviewEvents)
 				log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core { return zapcore.NewTee(c, events.Core()) }))
 				sighup := make(chan os.Signal, 1)
 				signal.Notify(sighup, syscall.SIGHUP)
@@ -84,14 +84,14 @@ type process struct {
 	balancer    *balancer.Balancer
 	state       *stateTransfer
 	containers  containerNames
-	demoPage    *show.Show // nil without --demo-page
+	demoPage    *demopage.Show // nil without --demo-page
 	reloader    *reloader
 	observer    *observer    // nil without an admin address
 	admin       *admin.Admin // nil without an admin address
 }
 
 // newProcess builds the parts. Apart from listening, nothing runs yet.
-func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
+func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel, events *eventlog.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
 	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
 	if len(set.Cluster.Join) > 0 {
 		p.firstServer.deadline = time.Now().Add(firstServerWait)
@@ -104,7 +104,7 @@ func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.A
 	return p, nil
 }
 
-func (p *process) buildComponents(ctx context.Context, events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
+func (p *process) buildComponents(ctx context.Context, events *eventlog.Lines, call cli.Call, sighup chan os.Signal) (err error) {
 	if err = p.bindListeners(ctx); err != nil {
 		return err
 	}

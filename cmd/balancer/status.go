@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
+	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
 )
@@ -247,9 +247,9 @@ func printOverview(w io.Writer, o *overview) error {
 }
 
 // eventLine formats an event with the sentences that the admin dashboard shows.
-func eventLine(e recent.Line) string {
+func eventLine(e eventlog.Line) string {
 	if e.Summary == "" { // A balancer of an earlier release sends only the log line.
-		e = recent.Describe(e)
+		e = eventlog.Describe(e)
 	}
 	line := e.Time.Local().Format(time.TimeOnly) + "  " + e.Summary
 	if e.Details != "" {

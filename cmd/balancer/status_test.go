@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/cmd/balancer/internal/history"
-	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -134,7 +134,7 @@ func TestOverviewForPeople(t *testing.T) {
 			{Name: history.Name{What: "requests"}, Values: []float64{1, 139.6}}, {Name: history.Name{What: "requests", Of: "a"}, Values: []float64{7}},
 			{Name: history.Name{What: "sessions"}, Values: []float64{9}},
 		},
-		Events: []recent.Line{
+		Events: []eventlog.Line{
 			{Time: now, Message: "comet down", Fields: map[string]any{"comet": "a"}, Summary: "a is down.", Details: "It said \x1b[2J."},
 			// A balancer of an earlier release sends no sentences.
 			{Time: now, Message: "comet healthy", Fields: map[string]any{"comet": "http://10.0.0.1", "name": "b"}},

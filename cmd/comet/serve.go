@@ -18,7 +18,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/hostaddr"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/sdnotify"
@@ -62,7 +62,7 @@ func runComet(ctx context.Context, set *settings, log *zap.Logger, level zap.Ato
 		return err
 	}
 	defer listeners.Close()
-	set.oort.Dial = seam.DialFunc(ctx)
+	set.oort.Dial = testhook.DialFunc(ctx)
 	n, err := newNode(set, listeners, log, level)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/redact"
 )
@@ -92,7 +92,7 @@ func (f *clientFlags) logIn(ctx context.Context, address string, user int) (*cro
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: seam.DialFunc(ctx), TLSClientConfig: f.config.Clone()}
+	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: testhook.DialFunc(ctx), TLSClientConfig: f.config.Clone()}
 	browser := crowd.Browser{Server: u, Transport: transport, Header: header, Cookies: &crowd.Jar{}}
 	return browser.Cookies, browser.LogIn(ctx, f.login, user)
 }
@@ -106,7 +106,7 @@ func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies 
 	cookies.AddTo(header)
 	cfg.Proxy = cli.Proxy(ctx, f.hasCredentials(cfg.URL))
 	cfg.URL, cfg.Header, cfg.TLS = u.String(), header, f.config
-	cfg.Dial = seam.DialFunc(ctx)
+	cfg.Dial = testhook.DialFunc(ctx)
 	c, err := client.New(cfg)
 	if err != nil {
 		return nil, cli.Usagef("%v", err)

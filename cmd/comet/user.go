@@ -16,7 +16,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/api"
 	"github.com/halleycomet/halley/internal/crowd"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
 	"github.com/halleycomet/halley/internal/program/redact"
@@ -94,7 +94,7 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	request.Header.Set("Content-Type", "application/json")
 	request.Host = cmp.Or(request.Header.Get("Host"), request.Host)
 	// A transport follows no redirect, which would send the token to a server that nobody has named.
-	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: seam.DialFunc(ctx), TLSClientConfig: c.client.config, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: cli.Proxy(ctx, true), DialContext: testhook.DialFunc(ctx), TLSClientConfig: c.client.config, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timeoutError(c.timeout, nil)

@@ -20,7 +20,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -73,7 +73,7 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(seam.WithHost(context.Background(), host))
+	ctx, cancel := context.WithCancel(testhook.WithHost(context.Background(), host))
 	done := make(chan error, 2)
 	go func() { done <- server.Serve(ctx, ln) }()
 	go func() { done <- policy.Run(ctx) }()

@@ -21,7 +21,7 @@ import (
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/node"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -127,7 +127,7 @@ func newApplication(t *testing.T, change func(*node.Config)) *application {
 		t.Fatal(err)
 	}
 	done := make(chan error)
-	go func() { done <- a.node.Run(seam.WithHost(t.Context(), host)) }()
+	go func() { done <- a.node.Run(testhook.WithHost(t.Context(), host)) }()
 	t.Cleanup(func() {
 		if err := <-done; err != nil {
 			t.Error(err)

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/redact"
 )
 
@@ -146,7 +146,7 @@ func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
 const keepAlive = 45 * time.Second
 
 func (d *Dialer) dialTCP(ctx context.Context, client int, address string) (net.Conn, error) {
-	return seam.Dial(ctx, &net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client), KeepAlive: keepAlive}, "tcp", address)
+	return testhook.Dial(ctx, &net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client), KeepAlive: keepAlive}, "tcp", address)
 }
 
 // forwardedFor returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.
@@ -179,7 +179,7 @@ func canVarySourceAddrs(ctx context.Context, u *url.URL) bool {
 	if !resolvesToLoopback(ctx, u.Hostname()) {
 		return false
 	}
-	probe, err := seam.Listen(ctx, net.JoinHostPort(localAddress(MaxClients-1).String(), "0"))
+	probe, err := testhook.Listen(ctx, net.JoinHostPort(localAddress(MaxClients-1).String(), "0"))
 	if err != nil {
 		return false
 	}
@@ -189,7 +189,7 @@ func canVarySourceAddrs(ctx context.Context, u *url.URL) bool {
 
 // resolvesToLoopback reports whether a host has IPv4 addresses, and all of them are on loopback.
 func resolvesToLoopback(ctx context.Context, host string) bool {
-	if seam.HostOf(ctx) != nil { // A simulated network has no name server.
+	if testhook.HostOf(ctx) != nil { // A simulated network has no name server.
 		addr, _ := netip.ParseAddr(host)
 		return addr.IsLoopback()
 	}

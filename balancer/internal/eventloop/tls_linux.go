@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // TLS is a TLS connection that can move between goroutines and loops. The handshake needs a goroutine.
@@ -175,7 +175,7 @@ func (t *tlsTransport) translateEvents(e Events) Events {
 // readTLS implements [Socket.Read] for TLS. It reads all available data, even across records. It reads
 // nothing while output is buffered (but see [Client]), because a TLS read may also write.
 func (s *Socket) readTLS(p []byte) (int, error) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	b, n := s.tls.transport, 0
 	b.drained = false
 	for n < len(p) {

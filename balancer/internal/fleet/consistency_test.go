@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -53,8 +53,8 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.drains = nil }
 			}},
 			{"drained by the admin: true", func() func() {
-				f.orders.Give("a", orders.Move)
-				return func() { f.orders.Give("a", orders.Undrain) }
+				f.orders.Give("a", drainorders.Move)
+				return func() { f.orders.Give("a", drainorders.Undrain) }
 			}},
 			{"off the list since", func() func() {
 				a.unlisted.since = time.Now()

@@ -5,18 +5,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/orders"
 )
 
 // DrainMode says what becomes of the clients of a comet that the admin drains.
-type DrainMode = orders.Kind
+type DrainMode = drainorders.Kind
 
 const (
 	// MoveClients has them moved to other comets.
-	MoveClients = orders.Move
+	MoveClients = drainorders.Move
 	// KeepClients lets them stay, and begin new sessions there.
-	KeepClients = orders.Keep
+	KeepClients = drainorders.Keep
 )
 
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
@@ -56,7 +56,7 @@ func (f *Fleet) Undrain(name string) error {
 	var known, wouldMoveClients bool
 	var still []string
 	f.update(func() {
-		known = f.orders.Find(name) != orders.Order{}
+		known = f.orders.Find(name) != drainorders.Order{}
 		for _, c := range f.comets {
 			if c.Name != name {
 				continue
@@ -64,7 +64,7 @@ func (f *Fleet) Undrain(name string) error {
 			known = true
 			wouldMoveClients = wouldMoveClients || (c.KeepsClients() && slices.Contains(c.drains, lifecycle.CauseUnlisted))
 			if !wouldMoveClients && f.orders.Find(c.Origin).Drains() {
-				f.orders.Give(c.Origin, orders.Undrain)
+				f.orders.Give(c.Origin, drainorders.Undrain)
 			}
 			for _, why := range c.drains {
 				if why != lifecycle.CauseAdmin {
@@ -73,7 +73,7 @@ func (f *Fleet) Undrain(name string) error {
 			}
 		}
 		if known && !wouldMoveClients {
-			f.orders.Give(name, orders.Undrain)
+			f.orders.Give(name, drainorders.Undrain)
 			f.applyOrders()
 		}
 	})
@@ -106,14 +106,14 @@ func (f *Fleet) AbsentDrains() []string {
 }
 
 // Orders returns the drains and undrains, for the [Fleet.MergeOrders] of another balancer.
-func (f *Fleet) Orders() orders.Copy {
+func (f *Fleet) Orders() drainorders.Copy {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.orders.Copy()
 }
 
 // MergeOrders follows those of another balancer's orders that are later than its own.
-func (f *Fleet) MergeOrders(other orders.Copy) (err error) {
+func (f *Fleet) MergeOrders(other drainorders.Copy) (err error) {
 	f.update(func() {
 		err = f.orders.Merge(other)
 		f.applyOrders()
@@ -122,7 +122,7 @@ func (f *Fleet) MergeOrders(other orders.Copy) (err error) {
 }
 
 // Now reads the clock by which orders are stamped.
-func (f *Fleet) Now() orders.Stamp {
+func (f *Fleet) Now() drainorders.Stamp {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.orders.Now()

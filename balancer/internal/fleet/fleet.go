@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -79,11 +79,11 @@ type Fleet struct {
 	synced     bool              // the gossip is known, or there is none
 	listed     bool              // each name in the list was looked up at least once
 	ready      bool
-	change     chan struct{} // closed, and replaced, when anything changes
-	dirty      bool          // something has changed since the last publish
-	downs      []*Comet      // for OnDown, once mu is free
-	drains     []drainEvent  // for OnDrain, likewise
-	orders     *orders.Book  // the admin's drains, also of comets that are not known
+	change     chan struct{}     // closed, and replaced, when anything changes
+	dirty      bool              // something has changed since the last publish
+	downs      []*Comet          // for OnDown, once mu is free
+	drains     []drainEvent      // for OnDrain, likewise
+	orders     *drainorders.Book // the admin's drains, also of comets that are not known
 
 	lastResortLogged time.Time
 	isDeadName       map[string]bool // see findDeadNames
@@ -95,7 +95,7 @@ func New(cfg Config) (*Fleet, error) {
 		cfg:         cfg,
 		options:     routeOptions{randIntN: rand.IntN, newCookie: sticky.NewCookie, now: time.Now},
 		comets:      make(map[string]*Comet),
-		orders:      orders.NewBook(time.Now()),
+		orders:      drainorders.NewBook(time.Now()),
 		synced:      cfg.Members == nil,
 		change:      make(chan struct{}),
 		listChanges: make(chan struct{}, 1),

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
 )
 
@@ -125,7 +125,7 @@ func ToAll(messages []bayeux.Message, replyTo Func) []byte {
 //
 // Clients do not repeat a subscribe within a session, so a refused one ends the session: the held connect is told to
 // handshake. dlg knows that connect, and may be nil.
-func RefuseLate(text []byte, dlg *dialogue.Dialogue) []byte {
+func RefuseLate(text []byte, dlg *wssession.Dialogue) []byte {
 	messages, err := bayeux.Parse(text)
 	if err != nil {
 		return nil

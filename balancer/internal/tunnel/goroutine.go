@@ -11,7 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
@@ -78,7 +78,7 @@ func startGoroutines(t *Tunnel, client, comet net.Conn, begun Preamble) {
 
 // readLoop gives the relay what a side sends, until that ends.
 func (g *goroutineDriver) readLoop(from side) {
-	defer contain.RecoverMarked(func(p *contain.Panic) { g.withLock(func() { g.handlePanic(p) }) })
+	defer panicguard.RecoverMarked(func(p *panicguard.Panic) { g.withLock(func() { g.handlePanic(p) }) })
 	s, source := &g.sides[from], chunk.NewSource(g.sides[from].conn)
 	for open := true; open; {
 		c, err := source.Next()

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -28,13 +28,13 @@ type owner struct {
 
 func (o *owner) CountMessages(messages int)       { o.messages.Add(int64(messages)) }
 func (o *owner) OnCometData()                     {}
-func (o *owner) OnPanic(*contain.Panic)           { o.panics.Add(1) }
+func (o *owner) OnPanic(*panicguard.Panic)        { o.panics.Add(1) }
 func (o *owner) OnEnd(_ *Tunnel, why CloseReason) { o.ended <- why }
 
 // Refuse answers a message with "no " and itself, one that says ignore not at all, and panics if told to.
 func (o *owner) Refuse(message []byte) []byte {
 	if string(message) == "panic" {
-		panic(contain.Drill)
+		panic(panicguard.Drill)
 	}
 	if bytes.Equal(message, []byte("ignore")) {
 		return nil

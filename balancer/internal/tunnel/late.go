@@ -1,7 +1,7 @@
 package tunnel
 
 import (
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
@@ -30,7 +30,7 @@ func newLateMessages(owner Owner) lateMessages {
 
 // feed decodes bytes from the client and refuses each text message. It modifies p.
 func (l *lateMessages) feed(p []byte) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	for len(p) > 0 && !l.discarding {
 		var m wsframe.Message
 		var err error

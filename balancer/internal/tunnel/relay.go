@@ -8,7 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
@@ -103,7 +103,7 @@ func (s *stream) dropBacklog() {
 // start forwards the bytes read before the tunnel began. All later work is triggered by an event, or
 // by CloseNow or CloseGracefully.
 func (r *relay) start(begun Preamble) {
-	defer contain.RecoverMarked(r.handlePanic)
+	defer panicguard.RecoverMarked(r.handlePanic)
 	if r.mover != nil {
 		// The comet's first frame may be a close frame, which the client is to survive.
 		if r.write(&r.down, begun.Answer) && r.forwardFromClient(begun.Early) && r.forward(&r.down, begun.Frames) {
@@ -120,19 +120,19 @@ func (r *relay) start(begun Preamble) {
 
 // handleCloseRequests acts on CloseNow and CloseGracefully.
 func (r *relay) handleCloseRequests() {
-	defer contain.RecoverMarked(r.handlePanic)
+	defer panicguard.RecoverMarked(r.handlePanic)
 	r.applyPendingClose()
 }
 
 // handlePanic ends the tunnel after a panic in one of its parsers.
-func (r *relay) handlePanic(p *contain.Panic) {
+func (r *relay) handlePanic(p *panicguard.Panic) {
 	r.owner.OnPanic(p)
 	r.closeBoth()
 }
 
 // handleEvents acts on the events of a side that is not closed.
 func (r *relay) handleEvents(s side, e eventloop.Events) {
-	defer contain.RecoverMarked(r.handlePanic)
+	defer panicguard.RecoverMarked(r.handlePanic)
 	if e&eventloop.Ended != 0 {
 		r.closeBoth()
 		return

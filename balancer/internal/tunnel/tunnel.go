@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // Linger is how long one side of a tunnel has to close after the other has closed. Closing without
@@ -57,7 +57,7 @@ type Owner interface {
 	// OnCometClose is called with the reason in the comet's close frame, if all of that frame has come at once.
 	OnCometClose(reason []byte)
 	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
-	OnPanic(p *contain.Panic)
+	OnPanic(p *panicguard.Panic)
 	// OnEnd is called once, when both directions have ended. why is the reason the tunnel was shut, or
 	// None if the client and the comet closed it themselves.
 	OnEnd(t *Tunnel, why CloseReason)

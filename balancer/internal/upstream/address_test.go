@@ -12,13 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
 
 const namedComet = "comet.example:80"
@@ -88,7 +89,7 @@ func newNamedPool(t *testing.T) *namedPool {
 	p.new = p.listen("new")
 	p.dns.set(dnsReply{ips: []string{p.old}})
 	connector := &Connector{Proxy: ProxyOff, Log: zap.New(core), lookupIPAddr: p.dns.lookupIPAddr}
-	var host seam.Host = p.network.Host("balancer")
+	var host testhook.Host = p.network.Host("balancer")
 	connector.Host.Store(&host)
 	p.Pool = New(namedComet, connector, func() *Limits { return &Limits{} })
 	t.Cleanup(p.Close)

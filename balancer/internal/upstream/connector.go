@@ -9,10 +9,11 @@ import (
 	"syscall"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
-	"github.com/halleycomet/halley/internal/net/seam"
-	"go.uber.org/zap"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // Connector makes the connections to comets.
@@ -22,8 +23,8 @@ type Connector struct {
 	Sources func() Sources // returns the current ones; may be nil
 	Log     *zap.Logger    // for failed DNS lookups; may be nil
 
-	turn atomic.Uint64             // chooses the source of the next dial
-	Host atomic.Pointer[seam.Host] // dials in place of the kernel; nil except in tests
+	turn atomic.Uint64                 // chooses the source of the next dial
+	Host atomic.Pointer[testhook.Host] // dials in place of the kernel; nil except in tests
 
 	// lookupIPAddr replaces the system's resolver. It is nil except in tests.
 	lookupIPAddr func(ctx context.Context, name string) ([]net.IPAddr, error)

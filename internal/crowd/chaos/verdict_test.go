@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/crowd"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -47,7 +47,7 @@ func newService(t *testing.T, latency time.Duration) *service {
 	if s.server, err = comet.New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	go s.server.Serve(seam.WithHost(t.Context(), s.Host), ln)
+	go s.server.Serve(testhook.WithHost(t.Context(), s.Host), ln)
 	return s
 }
 
@@ -60,7 +60,7 @@ func (s *service) filter(prefix string, pass func() bool) (remove func()) {
 	return s.server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool { return !strings.HasPrefix(m.Channel, prefix) || pass() }})
 }
 
-func (s *service) run() (*Report, error) { return Run(seam.WithHost(s.Context(), s.tool), s.cfg) }
+func (s *service) run() (*Report, error) { return Run(testhook.WithHost(s.Context(), s.tool), s.cfg) }
 
 func (s *service) mustRun() *Report {
 	s.Helper()
@@ -328,7 +328,7 @@ func TestInterruptedRunMeetsNoExpectation(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		s := newService(t, time.Millisecond)
-		ctx, interrupt := context.WithTimeout(seam.WithHost(t.Context(), s.tool), 10*time.Second)
+		ctx, interrupt := context.WithTimeout(testhook.WithHost(t.Context(), s.tool), 10*time.Second)
 		defer interrupt()
 		r, err := Run(ctx, s.cfg)
 		if err != nil {

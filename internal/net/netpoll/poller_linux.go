@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // Poller is a set of waiting connections. It has its own epoll set, which is in turn watched by the Go
@@ -33,7 +33,7 @@ func New() *Poller { return &Poller{} }
 // once.
 func (p *Poller) Run(ctx context.Context) error {
 	defer p.wakeAllAtEnd() // after the epoll set is closed
-	if seam.HostOf(ctx) != nil {
+	if testhook.HostOf(ctx) != nil {
 		<-ctx.Done()
 		return nil
 	}
@@ -173,7 +173,7 @@ func (p *Poller) Watch(conn net.Conn, gone func()) (cancel func()) {
 	if carried, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = carried.NetConn()
 	}
-	if simulated, ok := conn.(seam.Conn); ok {
+	if simulated, ok := conn.(testhook.Conn); ok {
 		return simulated.OnHangup(gone)
 	}
 	sys, ok := conn.(syscall.Conn)

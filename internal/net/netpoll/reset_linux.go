@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // WasReset reports whether the peer has reset a connection that this side has not shut down. A late reader can
@@ -28,7 +28,7 @@ func WasReset(conn net.Conn) bool {
 			o := sysOps.Get().(*sysOp)
 			defer o.release()
 			return raw.Control(o.poll) == nil && o.ready[0].Revents&unix.POLLHUP != 0
-		case seam.Conn:
+		case testhook.Conn:
 			return c.WasReset()
 		default:
 			return false

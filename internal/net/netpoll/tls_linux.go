@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // TLS is a connection that speaks TLS, as its server, and can wait in a Poller when its
@@ -20,12 +20,12 @@ import (
 // nothing more is written until that has been sent. The buffer holds at most one record plus a few TLS
 // protocol replies.
 //
-// A panic while the client's records are read fails that read and all later ones with a [*contain.Panic].
+// A panic while the client's records are read fails that read and all later ones with a [*panicguard.Panic].
 // The only locks held then are those of this connection in package tls, which releases them.
 type TLS struct {
 	*tls.Conn
 	socket  tlsSocket
-	onPanic func(net.Addr, *contain.Panic) // may be nil; fixed before the first read
+	onPanic func(net.Addr, *panicguard.Panic) // may be nil; fixed before the first read
 
 	panicErr         error // owned by the reader: the panic that ended reading
 	unread           bool  // owned by the reader: package tls may hold unread data
@@ -53,7 +53,7 @@ func (t *TLS) Handshake() (err error) {
 		return t.panicErr
 	}
 	defer t.notePanic(&err)
-	defer contain.Recover(&err)
+	defer panicguard.Recover(&err)
 	err = t.Conn.Handshake()
 	if err == nil && !t.socket.handshakeDone.Load() {
 		t.socket.handshakeDone.Store(true)
@@ -62,11 +62,11 @@ func (t *TLS) Handshake() (err error) {
 }
 
 // OnPanic has report called with the client's address if reading panics. Call it before the handshake.
-func (t *TLS) OnPanic(report func(net.Addr, *contain.Panic)) { t.onPanic = report }
+func (t *TLS) OnPanic(report func(net.Addr, *panicguard.Panic)) { t.onPanic = report }
 
 // notePanic makes *err final if it is a panic, since the state of TLS is then unknown.
 func (t *TLS) notePanic(err *error) {
-	if fault, ok := errors.AsType[*contain.Panic](*err); ok {
+	if fault, ok := errors.AsType[*panicguard.Panic](*err); ok {
 		t.panicErr = fault
 		if t.onPanic != nil {
 			t.onPanic(t.RemoteAddr(), fault)
@@ -80,7 +80,7 @@ func (t *TLS) decrypt(p []byte) (n int, err error) {
 		return 0, t.panicErr
 	}
 	defer t.notePanic(&err)
-	defer contain.Recover(&err)
+	defer panicguard.Recover(&err)
 	return t.Conn.Read(p)
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -160,21 +160,21 @@ func TestTLSOutputBufferIsBounded(t *testing.T) {
 // drillConn panics when package tls asks it for a record.
 type drillConn struct{ net.Conn }
 
-func (drillConn) Read([]byte) (int, error) { panic(contain.Drill) }
+func (drillConn) Read([]byte) (int, error) { panic(panicguard.Drill) }
 
 func TestTLSReadsNothingAfterAPanic(t *testing.T) {
 	t.Parallel()
 	under, accepted := unixPair(t)
 	polled, client, server := secured(t, under, accepted)
 	reports := 0
-	server.OnPanic(func(net.Addr, *contain.Panic) { reports++ })
+	server.OnPanic(func(net.Addr, *panicguard.Panic) { reports++ })
 	server.socket.Conn = drillConn{server.socket.Conn}
 	if _, err := client.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
 	for _, read := range []func([]byte) (int, error){server.Read, polled.TryRead, server.Read} {
 		n, err := read(make([]byte, 1))
-		if _, ok := errors.AsType[*contain.Panic](err); !ok || n != 0 {
+		if _, ok := errors.AsType[*panicguard.Panic](err); !ok || n != 0 {
 			t.Errorf("read %d bytes, error %v", n, err)
 		}
 	}

@@ -3,7 +3,7 @@ package wsframe
 import (
 	"encoding/binary"
 
-	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
 // Follower follows a stream of WebSocket frames (RFC 6455, 5.2) by their headers
@@ -34,7 +34,7 @@ func (f *Follower) payloadLeft() uint64 {
 
 // Feed takes the next bytes of the stream, and returns how many messages begin in them.
 func (f *Follower) Feed(p []byte) (messages int) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	for len(p) > 0 {
 		n, begins := f.consumeFrame(p)
 		if begins {
@@ -48,7 +48,7 @@ func (f *Follower) Feed(p []byte) (messages int) {
 // Next takes the next bytes of the stream, to the end of the present frame at most, and
 // returns how many.
 func (f *Follower) Next(p []byte) (n int) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	n, _ = f.consumeFrame(p)
 	return n
 }
@@ -91,7 +91,7 @@ func (f *Follower) updateState(first byte) {
 // FeedUntilClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
 // begin in them, and whether it found a close frame.
 func (f *Follower) FeedUntilClose(p []byte) (n, messages int, found bool) {
-	defer contain.Mark()
+	defer panicguard.Mark()
 	for n < len(p) {
 		if f.AtFrameBoundary() && p[n]&opcodeBits == OpClose {
 			return n, messages, true

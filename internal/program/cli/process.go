@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/net/hostaddr"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // signalDebounce is the time in which several signals count as one. Some tools (timeout, many supervisors)
@@ -97,7 +97,7 @@ func Listen(ctx context.Context, setting, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w; use 0.0.0.0:PORT to listen on all of them", setting, err)
 	}
-	ln, err := seam.Listen(ctx, addr)
+	ln, err := testhook.Listen(ctx, addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("--%s: %w: another program uses this port; choose another, or 0 for a free one", setting, err)

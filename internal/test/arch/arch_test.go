@@ -38,8 +38,8 @@ var rules = []rule{
 	{name: "only the cluster gossips", except: []string{"cluster"}, imports: []string{"github.com/hashicorp/memberlist"}},
 	{name: "the client's WebSocket is the library's", in: []string{"bayeux/client"}, imports: []string{"internal/net/wsconn", "internal/net/wsframe"}},
 	{name: "servers and the crowd use our own codec", except: []string{"bayeux/client"}, imports: []string{"github.com/fasthttp/websocket"}},
-	// Package contain asks whether it runs in a test, so that tests still fail on a panic.
-	{name: "the programs have nothing of the tests", except: []string{"internal/net/contain"}, imports: []string{"testing", "e2e"}},
+	// Package panicguard asks whether it runs in a test, so that tests still fail on a panic.
+	{name: "the programs have nothing of the tests", except: []string{"internal/net/panicguard"}, imports: []string{"testing", "e2e"}},
 }
 
 func (r rule) forbids(pkg, imported string) bool {

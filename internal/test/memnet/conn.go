@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // BufferSize is how many bytes a connection takes that its peer has not read. Further writes wait.
@@ -39,7 +39,7 @@ type Conn struct {
 	closed       bool
 }
 
-var _ seam.Conn = (*Conn)(nil)
+var _ testhook.Conn = (*Conn)(nil)
 
 // segment is data, the end of the data, or a reset.
 type segment struct {
@@ -185,13 +185,13 @@ func (c *Conn) ReadFrom(r io.Reader) (int64, error) { return io.Copy(struct{ io.
 // WriteTo copies the connection to w, as a *net.TCPConn does.
 func (c *Conn) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, struct{ io.Reader }{c}) }
 
-// OnHangup implements [seam.Conn].
+// OnHangup implements [testhook.Conn].
 func (c *Conn) OnHangup(f func()) (cancel func()) {
 	stop := context.AfterFunc(c.hangup, f)
 	return func() { stop() }
 }
 
-// WasReset implements [seam.Conn].
+// WasReset implements [testhook.Conn].
 func (c *Conn) WasReset() bool {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()

@@ -75,7 +75,7 @@ func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, er
 	return h.DialFrom(ctx, h.host, address)
 }
 
-// DialFrom implements [seam.Host].
+// DialFrom implements [testhook.Host].
 func (h *Host) DialFrom(ctx context.Context, source netip.Addr, address string) (net.Conn, error) {
 	const network = "tcp"
 	if !h.owns(source) {

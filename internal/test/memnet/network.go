@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // Network connects hosts. Use it only in the bubble in which it was created.
@@ -82,7 +82,7 @@ type Host struct {
 	killed   bool
 }
 
-var _ seam.Host = (*Host)(nil)
+var _ testhook.Host = (*Host)(nil)
 
 // Localhost is the name of the host whose address is 127.0.0.1. Like a Linux machine, it can bind all of 127.0.0.0/8.
 const Localhost = "localhost"

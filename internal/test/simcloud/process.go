@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -51,7 +51,7 @@ func (p *Process) prepare(role cluster.Role) (cluster.Config, net.Listener) {
 	p.Host = c.Network.Host(p.Name())
 	c.Note("%s starts", p.Name())
 	r := &run{cloud: c, name: p.Name(), tag: sticky.NewTag(), ended: make(chan struct{})}
-	r.ctx, r.cancel = context.WithCancelCause(seam.WithHost(context.Background(), p.Host))
+	r.ctx, r.cancel = context.WithCancelCause(testhook.WithHost(context.Background(), p.Host))
 	whileAlive := zap.LevelEnablerFunc(func(l zapcore.Level) bool { return c.log.Enabled(l) && !r.killed.Load() })
 	r.log = zap.New(c.log, zap.IncreaseLevel(whileAlive)).Named(r.name)
 	p.run = r
@@ -114,7 +114,7 @@ func (p *Process) Kill() {
 
 func (r *run) checkConsistency(parts []any) {
 	for _, part := range parts {
-		if err := seam.Check(part); err != nil {
+		if err := testhook.Check(part); err != nil {
 			r.cloud.Errorf("%s: %T is inconsistent: %v", r.name, part, err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memnet"
 )
 
@@ -94,7 +94,7 @@ func Network(tb testing.TB) *memnet.Network {
 // Context is like tb.Context. A balancer, comet, cluster or command that runs with it opens its sockets on the test's network.
 func Context(tb testing.TB) context.Context {
 	if s := simulationOf(tb); s != nil {
-		return seam.WithHost(tb.Context(), s.localhost())
+		return testhook.WithHost(tb.Context(), s.localhost())
 	}
 	return tb.Context()
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 // With synctest.Test, this crashes the race detector.
@@ -54,11 +54,11 @@ func TestRunHasANetworkInMemory(t *testing.T) {
 		if took := time.Since(began); took != time.Hour || !strings.HasPrefix(string(from), "127.0.0.9:") {
 			t.Errorf("got a request from %s after %v, want one from 127.0.0.9 after an hour", from, took)
 		}
-		if _, err := seam.Listen(Context(t), addr); !errors.Is(err, syscall.EADDRINUSE) {
+		if _, err := testhook.Listen(Context(t), addr); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("the product listens on the server's address: got %v, want %v", err, syscall.EADDRINUSE)
 		}
 	})
-	if Virtual(t) || seam.HostOf(Context(t)) != nil {
+	if Virtual(t) || testhook.HostOf(Context(t)) != nil {
 		t.Error("the test is still simulated after Run")
 	}
 	Run(t, func(t *testing.T) {

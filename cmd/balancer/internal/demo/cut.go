@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
 var errCut = errors.New("this comet was stopped")
@@ -53,7 +53,7 @@ func (c *cutter) isCut() bool {
 
 // dial is a dialer of TCP connections that the cutter can reset.
 func (c *cutter) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := seam.Dial(ctx, &net.Dialer{}, network, addr)
+	conn, err := testhook.Dial(ctx, &net.Dialer{}, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -17,10 +17,10 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/internal/invalid"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -82,7 +82,7 @@ type demo struct {
 	secret   string // of the links
 	members  *cluster.Cluster
 	balancer *balancer.Balancer
-	show     *show.Show
+	show     *demopage.Show
 	storage  storage
 	nodes    []*node
 
@@ -98,7 +98,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	listener, err := seam.Listen(ctx, cfg.Listen)
+	listener, err := testhook.Listen(ctx, cfg.Listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
@@ -147,8 +147,8 @@ func newDemo(ctx context.Context, cfg Config, listener net.Listener, storage sto
 	if err != nil {
 		return nil, err
 	}
-	d.show, err = show.New(ctx, show.Config{
-		Fleet: d, Origins: d.origins, Cookie: front.Cookie, URL: show.OwnURL("http", listener.Addr(), Path), Log: cfg.Log,
+	d.show, err = demopage.New(ctx, demopage.Config{
+		Fleet: d, Origins: d.origins, Cookie: front.Cookie, URL: demopage.OwnURL("http", listener.Addr(), Path), Log: cfg.Log,
 		Rebalancing: func() bool { return d.balancer.Rebalancing().UnderWay() }, TagOfSession: d.tagOfSession,
 	})
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -52,7 +52,7 @@ func (memoryClient) Run(context.Context) error { return nil }
 
 // runInMemory is Run with a memoryStorage.
 func runInMemory(ctx context.Context, cfg Config) error {
-	listener, err := seam.Listen(ctx, cfg.Listen)
+	listener, err := testhook.Listen(ctx, cfg.Listen)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (r *running) ask(method, path string, header http.Header) (int, http.Header
 }
 
 // until waits until the comets are as wanted.
-func (r *running) until(what string, wanted func([]show.Comet) bool) (comets []show.Comet) {
+func (r *running) until(what string, wanted func([]demopage.Comet) bool) (comets []demopage.Comet) {
 	r.t.Helper()
 	var body string
 	testenv.Until(r.t, patience, what, func() bool {
@@ -144,8 +144,8 @@ func (r *running) until(what string, wanted func([]show.Comet) bool) (comets []s
 	return comets
 }
 
-func healthy(n int) func([]show.Comet) bool {
-	return func(comets []show.Comet) bool {
+func healthy(n int) func([]demopage.Comet) bool {
+	return func(comets []demopage.Comet) bool {
 		found := 0
 		for _, c := range comets {
 			if c.State == "healthy" {
@@ -273,7 +273,7 @@ func (r *running) pinned(cookie string) string {
 	if err := json.NewDecoder(resp.Body).Decode(&replies); err != nil || len(replies) != 1 {
 		r.t.Fatalf("%v %v", replies, err)
 	}
-	for _, c := range r.until("known", func([]show.Comet) bool { return true }) {
+	for _, c := range r.until("known", func([]demopage.Comet) bool { return true }) {
 		if c.Tag != "" && strings.HasPrefix(replies[0].ClientID, c.Tag) {
 			return c.Name
 		}

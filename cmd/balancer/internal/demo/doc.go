@@ -14,7 +14,7 @@
 //
 // # Paths
 //
-// The page and its commands are those of cmd/balancer/internal/show. All other paths are the balancer's. Pages of the demo's own
+// The page and its commands are those of cmd/balancer/internal/demopage. All other paths are the balancer's. Pages of the demo's own
 // address may use it, on loopback by any name of this machine; other origins may not.
 //
 // # Goroutines and locks

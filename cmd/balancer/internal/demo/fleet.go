@@ -6,15 +6,15 @@ import (
 	"slices"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 )
 
 // Comets combines the balancer's view of each comet with whether the demo is running it.
-func (d *demo) Comets() []show.Comet {
+func (d *demo) Comets() []demopage.Comet {
 	seen := d.balancer.Comets()
-	out := make([]show.Comet, 0, len(d.nodes))
+	out := make([]demopage.Comet, 0, len(d.nodes))
 	for _, n := range d.nodes {
-		c := show.Comet{Name: n.name, Label: n.name, State: "down", Starts: true}
+		c := demopage.Comet{Name: n.name, Label: n.name, State: "down", Starts: true}
 		if l := n.current(); l != nil {
 			c.Running, c.Tag, c.URL, c.Sessions = true, string(l.Server().Tag()), l.URL(), l.Server().Sessions()
 			c.State = "unknown"
@@ -42,7 +42,7 @@ func (d *demo) tagOfSession(clientID string) string {
 func (d *demo) findNode(name string) (*node, error) {
 	at := slices.IndexFunc(d.nodes, func(n *node) bool { return n.name == name })
 	if at < 0 {
-		return nil, show.ErrNoComet
+		return nil, demopage.ErrNoComet
 	}
 	return d.nodes[at], nil
 }
@@ -80,11 +80,11 @@ func (d *demo) Start(name string) error {
 	return wrapNotNow(n.start())
 }
 
-// wrapNotNow wraps errors that are due to the current state in show.ErrNotNow.
+// wrapNotNow wraps errors that are due to the current state in demopage.ErrNotNow.
 func wrapNotNow(err error) error {
 	for _, why := range []error{errRunning, errStopped, balancer.ErrLastComet, balancer.ErrStillDrains, balancer.ErrNoSuchComet} {
 		if errors.Is(err, why) {
-			return fmt.Errorf("%w: %w", show.ErrNotNow, why)
+			return fmt.Errorf("%w: %w", demopage.ErrNotNow, why)
 		}
 	}
 	return err

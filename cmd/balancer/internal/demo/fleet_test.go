@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -22,7 +22,7 @@ type guest struct {
 
 // seen is what the page is told.
 type seen struct {
-	Comets  []show.Comet
+	Comets  []demopage.Comet
 	Number  int64
 	Speaker string
 	Resume  bool
@@ -125,7 +125,7 @@ func TestTheCloudAtWork(t *testing.T) {
 			t.Errorf("%+v", after.Fault)
 		}
 
-		others := slices.DeleteFunc(slices.Clone(after.Comets), func(c show.Comet) bool { return c.Name == dead })
+		others := slices.DeleteFunc(slices.Clone(after.Comets), func(c demopage.Comet) bool { return c.Name == dead })
 		r.press("comets/"+others[0].Name+"/drain", http.StatusNoContent)
 		alone := r.sees("one comet has all", func(s *seen) bool {
 			return all(s) && !slices.ContainsFunc(s.Clients, func(c guest) bool {
@@ -176,12 +176,12 @@ func TestTheCloudAtWork(t *testing.T) {
 // A command that the current state does not allow is refused, and is no server error.
 func TestWhatCannotBeDoneNow(t *testing.T) {
 	for _, why := range []error{errRunning, errStopped, balancer.ErrLastComet, balancer.ErrStillDrains, balancer.ErrNoSuchComet} {
-		if err := wrapNotNow(fmt.Errorf("drain: %w", why)); !errors.Is(err, show.ErrNotNow) || !errors.Is(err, why) {
+		if err := wrapNotNow(fmt.Errorf("drain: %w", why)); !errors.Is(err, demopage.ErrNotNow) || !errors.Is(err, why) {
 			t.Errorf("%v: %v", why, err)
 		}
 	}
 	for _, err := range []error{nil, net.ErrClosed} {
-		if got := wrapNotNow(err); !errors.Is(got, err) || errors.Is(got, show.ErrNotNow) {
+		if got := wrapNotNow(err); !errors.Is(got, err) || errors.Is(got, demopage.ErrNotNow) {
 			t.Errorf("%v: %v", err, got)
 		}
 	}

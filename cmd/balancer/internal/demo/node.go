@@ -12,10 +12,10 @@ import (
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
-	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/comet"
 	cometnode "github.com/halleycomet/halley/comet/node"
-	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -124,13 +124,13 @@ func (n *node) newIncarnation() (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
-	listener, err := seam.Listen(d.cometsCtx, "127.0.0.1:0")
+	listener, err := testhook.Listen(d.cometsCtx, "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
 	server, links := comet.DefaultConfig(), oort.DefaultConfig()
 	server.Path, server.Origins, links.Dial = Path, d.origins, l.cutter.dial
-	server.DurableChannels, server.Store = append(show.DurableChannels(), chaosChannels), l.store
+	server.DurableChannels, server.Store = append(demopage.DurableChannels(), chaosChannels), l.store
 	l.Node, err = cometnode.New(cometnode.Config{
 		Listener: l.cutter.wrapListener(listener), Name: n.name, Gossip: "127.0.0.1:0", Join: []string{d.members.Addr()},
 		Secret: d.secret, ClusterKey: base64.StdEncoding.EncodeToString(d.key),
