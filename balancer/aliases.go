@@ -136,7 +136,7 @@ const (
 	ReasonLearnt = fleet.ReasonLearnt
 	// ReasonCookie: the browser cookie begins with the tag of this comet's name.
 	ReasonCookie = fleet.ReasonCookie
-	// ReasonLogin: this server has the user's login, or is a comet without pages that takes its place.
+	// ReasonLogin: this server has the user's login, or is a comet without an application that takes its place.
 	ReasonLogin = fleet.ReasonLogin
 	// ReasonIP: there was no other key, so the client's address decided.
 	ReasonIP = fleet.ReasonIP

@@ -39,7 +39,7 @@ type Balancer struct {
 	panics        *panicReporter
 	shortages     *shortageReporter
 	countPorts    func() int // tests replace it
-	server        *fasthttp.Server
+	httpServer    *fasthttp.Server
 	tunnels       *tunnel.Set // all of them
 	clients       *connSet
 	acceptMetrics *acceptMetrics
@@ -114,7 +114,7 @@ func New(cfg Config, members Members) (*Balancer, error) {
 		b.log.Warn("server certificates are not verified (comet-insecure)")
 	}
 	b.fast = newFastPath(b)
-	b.server = b.newServer()
+	b.httpServer = b.newServer()
 	if conf := live.conf(); conf.AccessLog != "" {
 		b.accessLog, err = accesslog.Open(conf.AccessLog, conf.AccessLogFormat, b.log, b.accessMetrics)
 		if err != nil {

@@ -82,7 +82,7 @@ func (be *backend) AdmitWaiting() {
 	}
 }
 
-// checkComet runs one health check, and tells the fleet whether the comet has pages and the API.
+// checkComet runs one health check, and tells the fleet whether the comet has an application and the API.
 func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
 	b.updatePortLimit(backendOf(c))
 	result, facts, err := b.live.checkComet(ctx, c)
@@ -100,7 +100,7 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 	}
 	if err == nil {
 		b.warnAfterCheck(c, facts)
-		c.NotePages(!facts.NoPages)
+		c.NoteApplication(!facts.NoApplication)
 		b.fleet.NoteAPI(c, facts.API)
 	}
 	return result, facts.Tag, err

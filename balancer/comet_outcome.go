@@ -79,12 +79,12 @@ func (b *Balancer) noteApplicationResponse(rq *request, c *fleet.Comet) {
 	case !rq.IsForApplication():
 		return
 	case hasFailed:
-		c.NoteFailed(fleet.KindPage)
+		c.NoteFailed(fleet.KindAppRequest)
 	case hasSucceeded && c.FailsChecks() && !headers.InvitesCaching(h):
-		c.NoteServed(fleet.KindPage)
+		c.NoteServed(fleet.KindAppRequest)
 	}
 	if rq.Navigates && (hasFailed || hasSucceeded) {
-		b.fleet.ReportPage(c, &rq.RoutingKeys, hasFailed)
+		b.fleet.ReportAppRequest(c, &rq.RoutingKeys, hasFailed)
 	}
 }
 
@@ -93,7 +93,7 @@ func (b *Balancer) noteUnanswered(rq *request, c *fleet.Comet, fail *upstream.Fa
 	switch {
 	case faultOf(fail.Stage, fleet.KindBayeux, fail.Reused) == "": // the server is not to blame
 	case rq.IsForApplication():
-		c.NoteFailed(fleet.KindPage)
+		c.NoteFailed(fleet.KindAppRequest)
 	case rq.rec.kind == recordPoll:
 		b.reportFailedConnect(c, rq.ClientID)
 	}

@@ -78,7 +78,7 @@ func TestQueueForAComet(t *testing.T) {
 	})
 }
 
-// A handshake that is pinned to a comet at its limit, before anybody noticed that it is
+// A handshake that is bound to a comet at its limit, before anybody noticed that it is
 // full, goes to another, and its cookie with it.
 func TestHandshakeAvoidsAFullComet(t *testing.T) {
 	t.Parallel()

@@ -106,7 +106,7 @@ func healthWarnings(c *fleet.Status) (all []string) {
 	if c.FailsClients {
 		all = append(all, "its latest new sessions have all failed; it still gets new users, but no clients are moved to it")
 	}
-	if c.FailsPages {
+	if c.FailsAppRequests {
 		all = append(all, "its latest visitors have all got server errors, so new ones go to another application server, if there is one")
 	}
 	if c.DeniesTooMany {
@@ -137,11 +137,11 @@ func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
 	}
 }
 
-// sniffStrayHandshake returns a sniffer for a page that looks like a handshake, or nil. It warns only if the comet does
+// sniffStrayHandshake returns a sniffer for an application request that looks like a handshake, or nil. It warns only if the comet does
 // make a session, since anybody can send such a request.
 func (b *Balancer) sniffStrayHandshake(rq *request, c *fleet.Comet) *sniffer {
 	h := &rq.ctx.Request.Header
-	if rq.Kind != fleet.KindPage || rq.API || !bytes.Contains(rq.out.Body, []byte(bayeux.MetaHandshake)) || isUnderPath(h, rq.conf.Path) {
+	if rq.Kind != fleet.KindAppRequest || rq.API || !bytes.Contains(rq.out.Body, []byte(bayeux.MetaHandshake)) || isUnderPath(h, rq.conf.Path) {
 		return nil
 	}
 	target, _ := headers.Target(h)

@@ -7,10 +7,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/halleycomet/halley/internal/web/endpoint"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // inFrontOf runs a balancer with one listed server, whose handler also gets the checks.

@@ -50,7 +50,7 @@ type configSnapshot struct {
 	fleet       fleet.Settings
 	warnings    warnings // about these settings, so a reload ends them; has a lock of its own
 
-	pinCookie bayeux.Cookie
+	affinityCookie bayeux.Cookie
 }
 
 func newLiveConfig(cfg Config) (*liveConfig, error) {
@@ -122,7 +122,7 @@ func newConfigSnapshot(cfg Config) (*configSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.pinCookie = pinCookieOf(cfg.Cookie)
+	in.affinityCookie = affinityCookieOf(cfg.Cookie)
 	in.fleet = newFleetSettings(&cfg, listed)
 	return in, nil
 }

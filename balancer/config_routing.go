@@ -18,7 +18,7 @@ type Routing struct {
 
 	// SlowStart is the ramp-up time for a comet that becomes healthy while others are in use. During that time, its
 	// share of new sessions grows evenly from zero to what it would get by load. This does not apply to comets that are
-	// healthy when the balancer starts, or to sessions placed by address or by a re-pinned cookie. Default 10 s; 0
+	// healthy when the balancer starts, or to sessions placed by address or by a replaced cookie. Default 10 s; 0
 	// disables it.
 	SlowStart time.Duration
 
@@ -36,7 +36,7 @@ type Routing struct {
 
 	// RouteCookie is the name of a cookie by which another proxy has kept users with their servers, such as that of
 	// HAProxy's "cookie … insert", or a JSESSIONID with a route. Its value is the name of a server in [Config.Comets],
-	// or ends in a dot and that name. It is read while a browser has no pin of the balancer's, and never set.
+	// or ends in a dot and that name. It is read while a browser has no affinity cookie of the balancer's, and never set.
 	// [Config.Keys] must include Cookie. Default none.
 	RouteCookie string
 

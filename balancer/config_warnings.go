@@ -4,8 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
 // This file notices, from the traffic, that one of the balancer's settings looks wrong, and names it in the log and the status.
@@ -18,7 +19,7 @@ func (b *Balancer) warnAboutSetting(rq *request, about topic, format string, arg
 
 // warnAboutRequest looks at a request before it is routed. The value of a route cookie may be a session's ID, and is not shown.
 func (b *Balancer) warnAboutRequest(rq *request) {
-	if s := b.fleet.Snapshot(); rq.Route != "" && rq.Pin == "" && s.Ready && !s.KnowsRoute(rq.Route) {
+	if s := b.fleet.Snapshot(); rq.Route != "" && rq.Affinity == "" && s.Ready && !s.KnowsRoute(rq.Route) {
 		b.warnAboutSetting(rq, topicRouteCookie, "the route-cookie %q of some requests matches no server, so their users may lose their login; "+
 			"give each server the name= that this cookie has as its value, or after a dot", rq.conf.Routing.RouteCookie)
 	}

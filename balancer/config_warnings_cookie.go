@@ -10,10 +10,10 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// This file notices that a cookie of the application reaches further than the pin. A request may then carry a login but no
-// pin, and is routed by its address. That finds the login only if the browser has not overflowed, so overflow is turned off.
+// This file notices that a cookie of the application reaches further than the affinity cookie. A request may then carry a login but no
+// affinity cookie, and is routed by its address. That finds the login only if the browser has not overflowed, so overflow is turned off.
 
-// warnAboutCookieScope looks for a cookie in the response that browsers will send with more requests than the pin.
+// warnAboutCookieScope looks for a cookie in the response that browsers will send with more requests than the affinity cookie.
 func (b *Balancer) warnAboutCookieScope(rq *request) {
 	if len(b.fleet.Snapshot().Comets) < 2 {
 		return
@@ -23,7 +23,7 @@ func (b *Balancer) warnAboutCookieScope(rq *request) {
 		if err != nil || cookie.Name == rq.conf.Cookie.Name {
 			continue
 		}
-		settings := settingsToCover(cookie, &rq.conf.pinCookie)
+		settings := settingsToCover(cookie, &rq.conf.affinityCookie)
 		if settings == nil {
 			continue
 		}
@@ -34,12 +34,12 @@ func (b *Balancer) warnAboutCookieScope(rq *request) {
 		}
 		b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q has a wider scope or lifetime than %s, so "+
 			"some requests with it may go to another server%s; if it holds a login, set %s",
-			cookie.Name, rq.conf.pinCookie.Name, overflow, strings.Join(settings, ", "))
+			cookie.Name, rq.conf.affinityCookie.Name, overflow, strings.Join(settings, ", "))
 		return
 	}
 }
 
-// stopOverflowFor turns overflow off until the pin reaches as far as cookie. Unlike the warning, this does not end with time,
+// stopOverflowFor turns overflow off until the affinity cookie reaches as far as cookie. Unlike the warning, this does not end with time,
 // because browsers keep a login long after it was set.
 func (b *Balancer) stopOverflowFor(cookie *http.Cookie) {
 	if b.live.widerCookie.Load() != nil {
@@ -52,13 +52,13 @@ func (b *Balancer) stopOverflowFor(cookie *http.Cookie) {
 	b.live.mu.Lock()
 	defer b.live.mu.Unlock()
 	b.live.widerCookie.CompareAndSwap(nil, scope)
-	b.reviewOverflowLocked() // a reload may have widened the pin since the request began
+	b.reviewOverflowLocked() // a reload may have widened the affinity cookie since the request began
 }
 
 // reviewOverflowLocked turns overflow off or on, by the current cookie settings. The caller holds liveConfig.mu.
 func (b *Balancer) reviewOverflowLocked() {
 	cookie := b.live.widerCookie.Load()
-	isCovered := cookie == nil || settingsToCover(cookie, &b.snapshot().pinCookie) == nil
+	isCovered := cookie == nil || settingsToCover(cookie, &b.snapshot().affinityCookie) == nil
 	if isCovered {
 		b.live.widerCookie.Store(nil)
 	}
@@ -76,31 +76,31 @@ func lifetimeOf(cookie *http.Cookie) time.Duration {
 // maxCookieLifetime is the longest time for which browsers keep a cookie, whatever its attributes say.
 const maxCookieLifetime = 400 * 24 * time.Hour
 
-// settingsToCover returns the settings with which the pin would reach as far as an application's cookie, or nil if it does.
-func settingsToCover(cookie *http.Cookie, pin *bayeux.Cookie) (settings []string) {
+// settingsToCover returns the settings with which the affinity cookie would reach as far as an application's cookie, or nil if it does.
+func settingsToCover(cookie *http.Cookie, affinity *bayeux.Cookie) (settings []string) {
 	lifetime := lifetimeOf(cookie)
 	if isDeletion := lifetime < 0; isDeletion {
 		return nil
 	}
 	dotted := func(domain string) string { return "." + strings.ToLower(strings.TrimPrefix(domain, ".")) }
-	if cookie.Domain != "" && !strings.HasSuffix(dotted(cookie.Domain), dotted(pin.Domain)) {
+	if cookie.Domain != "" && !strings.HasSuffix(dotted(cookie.Domain), dotted(affinity.Domain)) {
 		settings = append(settings, fmt.Sprintf("browser-cookie-domain: %.100q", cookie.Domain))
 	}
 	// Some browsers send a cookie without SameSite on requests from other sites, and others do so while it is new.
 	lacksSameSite := cookie.SameSite == 0 || cookie.SameSite == http.SameSiteDefaultMode
 	switch {
-	case cookie.SameSite == http.SameSiteNoneMode && !strings.EqualFold(pin.SameSite, "None"):
+	case cookie.SameSite == http.SameSiteNoneMode && !strings.EqualFold(affinity.SameSite, "None"):
 		settings = append(settings, "browser-cookie-same-site: None", "browser-cookie-secure: true")
-	case lacksSameSite && pin.SameSite != "" && !strings.EqualFold(pin.SameSite, "None"):
+	case lacksSameSite && affinity.SameSite != "" && !strings.EqualFold(affinity.SameSite, "None"):
 		settings = append(settings, `browser-cookie-same-site: ""`)
-	case cookie.SameSite == http.SameSiteLaxMode && strings.EqualFold(pin.SameSite, "Strict"):
+	case cookie.SameSite == http.SameSiteLaxMode && strings.EqualFold(affinity.SameSite, "Strict"):
 		settings = append(settings, "browser-cookie-same-site: Lax")
 	}
-	if cookie.Partitioned && !pin.Partitioned {
+	if cookie.Partitioned && !affinity.Partitioned {
 		settings = append(settings, "browser-cookie-partitioned: true")
 	}
 	// Lasting cookies that scripts can read are mostly preferences. A minute allows for the server's clock.
-	if cookie.HttpOnly && lifetime > time.Duration(max(0, pin.MaxAge))*time.Second+time.Minute {
+	if cookie.HttpOnly && lifetime > time.Duration(max(0, affinity.MaxAge))*time.Second+time.Minute {
 		settings = append(settings, "browser-cookie-max-age to its lifetime")
 	}
 	return settings

@@ -8,10 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/test/testenv"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestWrongSettingsNameThemselves(t *testing.T) {
@@ -55,7 +56,7 @@ func TestWrongSettingsNameThemselves(t *testing.T) {
 	}
 }
 
-func TestCookiesThatReachFurtherThanThePin(t *testing.T) {
+func TestCookiesThatReachFurtherThanTheAffinityCookie(t *testing.T) {
 	t.Parallel()
 	usual, wide := bayeux.DefaultCookie(), bayeux.Cookie{Domain: ".example.com", SameSite: "None", Partitioned: true, MaxAge: 3600}
 	for attributes, want := range map[string]string{
@@ -77,9 +78,9 @@ func TestCookiesThatReachFurtherThanThePin(t *testing.T) {
 	}
 }
 
-func TestCookiesThatCrossSitesWithoutThePin(t *testing.T) {
+func TestCookiesThatCrossSitesWithoutTheAffinityCookie(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ attributes, pinSameSite, want string }{
+	for _, c := range []struct{ attributes, affinitySameSite, want string }{
 		{"", "", "[]"},
 		{"", "None", "[]"},
 		{"", "Lax", `[browser-cookie-same-site: ""]`},
@@ -92,8 +93,8 @@ func TestCookiesThatCrossSitesWithoutThePin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(settingsToCover(cookie, &bayeux.Cookie{SameSite: c.pinSameSite})); got != c.want {
-			t.Errorf("%q beside a pin with %q: got %s, want %s", c.attributes, c.pinSameSite, got, c.want)
+		if got := fmt.Sprint(settingsToCover(cookie, &bayeux.Cookie{SameSite: c.affinitySameSite})); got != c.want {
+			t.Errorf("%q beside a pin with %q: got %s, want %s", c.attributes, c.affinitySameSite, got, c.want)
 		}
 	}
 }

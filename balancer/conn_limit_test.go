@@ -53,7 +53,7 @@ func TestConnectionsOfAnAddress(t *testing.T) {
 		resp.Body.Close()
 		first, second := b.dialSilent("127.0.0.2"), b.dialSilent("127.0.0.2")
 		for _, conn := range []net.Conn{first, second} {
-			if err := getsPage(t, conn); err != nil {
+			if err := getsAppResponse(t, conn); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -61,21 +61,21 @@ func TestConnectionsOfAnAddress(t *testing.T) {
 		if n := b.scrape("connections_shut_total", "reason=max_conns_per_ip"); n != 1 {
 			t.Errorf("%v are counted", n)
 		}
-		if err := getsPage(t, b.dialSilent("127.0.0.1")); err != nil {
+		if err := getsAppResponse(t, b.dialSilent("127.0.0.1")); err != nil {
 			t.Errorf("another address: %v", err)
 		}
 		for range 5 {
-			if err := getsPage(t, b.dialSilent("127.0.0.3")); err != nil {
+			if err := getsAppResponse(t, b.dialSilent("127.0.0.3")); err != nil {
 				t.Errorf("a proxy: %v", err)
 			}
 		}
-		if err := getsPage(t, first); err != nil {
+		if err := getsAppResponse(t, first); err != nil {
 			t.Errorf("one that was there: %v", err)
 		}
 		again := func(what string) {
 			t.Helper()
 			b.until(what+" makes room", func() bool { return b.connLimiter.of("127.0.0.2") == 2 })
-			if err := getsPage(t, b.dialSilent("127.0.0.2")); err != nil {
+			if err := getsAppResponse(t, b.dialSilent("127.0.0.2")); err != nil {
 				t.Errorf("after the end of %s: %v", what, err)
 			}
 		}
@@ -131,7 +131,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 		io.WriteString(held, "GET /held HTTP/1.1\r\nHost: a\r\n\r\n")
 		b.until("the request is under way", func() bool { return a.requests() >= 2 })
 		kept := b.dialSilent("127.0.0.1")
-		if err := getsPage(t, kept); err != nil {
+		if err := getsAppResponse(t, kept); err != nil {
 			t.Fatal(err)
 		}
 		b.until("it rests", func() bool { return b.idleConns() == 1 }) // only after its answer is written
@@ -141,7 +141,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 		}
 		isClosedByPeer(t, kept) // it was idle longest
 		isClosedByPeer(t, silent[0])
-		if err := getsPage(t, b.dialSilent("127.0.0.1")); err != nil {
+		if err := getsAppResponse(t, b.dialSilent("127.0.0.1")); err != nil {
 			t.Errorf("a client is not served: %v", err)
 		}
 		if n := b.connLimiter.len(); n > 20 {
@@ -180,7 +180,7 @@ func TestStalledHandshakeMakesRoom(t *testing.T) {
 		s.until("it is in its handshake", func() bool { return s.handshaking.len() == 1 })
 		s.until("another client is served", func() bool {
 			conn, err := s.connect()
-			return err == nil && getsPage(t, conn) == nil
+			return err == nil && getsAppResponse(t, conn) == nil
 		})
 		if took := time.Since(began); took < evictionAge {
 			t.Errorf("the handshake was given only %v", took)

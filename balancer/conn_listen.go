@@ -54,7 +54,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 	if b.accessLog != nil {
 		defer b.accessLog.Start()() // stops after everything else
 	}
-	b.server.Handler = b.guardHandler(handler)
+	b.httpServer.Handler = b.guardHandler(handler)
 	var acceptors []*acceptor
 	for _, ln := range listeners {
 		a, err := b.newAcceptor(ln)
@@ -171,7 +171,7 @@ func (a *acceptor) serve() error {
 	if !a.isBareTCP() {
 		accepting.Go(a.acceptAll)
 	}
-	err := a.b.server.Serve(a)
+	err := a.b.httpServer.Serve(a)
 	a.Close()
 	accepting.Wait()
 	if err != nil {

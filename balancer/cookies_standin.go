@@ -1,9 +1,10 @@
 package balancer
 
 import (
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
-	"github.com/valyala/fasthttp"
 )
 
 // While a user's server is paused, the user's Bayeux session moves to a stand-in, and it may stay there afterwards. The
@@ -17,7 +18,7 @@ func (b *Balancer) mustProtectLogin(rq *request, from *fleet.Comet) bool {
 
 // carriesApplicationCookie reports whether the request has a cookie of that name which is not one of the balancer's.
 func (rq *request) carriesApplicationCookie(name []byte) bool {
-	isOurs := string(name) == rq.conf.Cookie.Name || string(name) == rq.conf.pinCookie.Name
+	isOurs := string(name) == rq.conf.Cookie.Name || string(name) == rq.conf.affinityCookie.Name
 	return !isOurs && headers.HasCookie(rq.head.Header.PeekAll(fasthttp.HeaderCookie), name)
 }
 
@@ -44,7 +45,7 @@ func (c *fastConn) protectLogin(response []byte, bodyLen int) []byte {
 	if _, exit := l.parseRequest(&l.rq, c.peer, c.tls, c.request); exit != exitNone {
 		return response // the settings have changed since the request was sent
 	}
-	l.rq.readPinAndRoute(&l.header)
+	l.rq.readAffinityAndRoute(&l.header)
 	if !l.b.mustProtectLogin(&l.rq, c.comet) {
 		return response
 	}

@@ -140,8 +140,8 @@ func TestTunnelStaysWhereItWasLed(t *testing.T) {
 
 const acceptHTML = "Accept: text/html,*/*"
 
-// newPageServer answers with its name, and with the headers in the query.
-func newPageServer(t *testing.T, name string) *fakeComet {
+// newAppServer answers with its name, and with the headers in the query.
+func newAppServer(t *testing.T, name string) *fakeComet {
 	return newFakeComet(t, name, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			echoSocket(w, r)
@@ -160,35 +160,35 @@ func newPageServer(t *testing.T, name string) *fakeComet {
 func TestWhichAnswersPin(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a := newPageServer(t, "a")
+		a := newAppServer(t, "a")
 		b := startWithComets(t, quickConfig(), a)
 		const login, control = "Set-Cookie: sid=1", "Cache-Control: "
 		away := "Cookie: HALLEY_SERVER=" + sticky.NewCookie("faraway1")
 		for name, c := range map[string]struct {
 			method, path, asks, says string
-			pins                     bool
+			affinities               bool
 			control                  string
 		}{
-			"dynamic page":        {asks: acceptHTML, pins: true, control: "private"},
-			"page not to be kept": {asks: acceptHTML, says: control + "No-Store", pins: true, control: "No-Store"},
+			"dynamic page":        {asks: acceptHTML, affinities: true, control: "private"},
+			"page not to be kept": {asks: acceptHTML, says: control + "No-Store", affinities: true, control: "No-Store"},
 			"static page":         {asks: acceptHTML, says: "Etag: \"1\""},
 			"public page":         {asks: acceptHTML, says: control + "max-age=60", control: "max-age=60"},
 			"page that expires":   {asks: acceptHTML, says: "Expires: Thu, 01 Jan 2099 00:00:00 GMT"},
-			"public login":        {asks: acceptHTML, says: login + "\n" + control + "public, max-age=5, s-maxage=9", pins: true, control: "private, max-age=5"},
-			"Jetty's login":       {says: login + "\nExpires: Thu, 01 Jan 1970 00:00:00 GMT", pins: true, control: "private"},
+			"public login":        {asks: acceptHTML, says: login + "\n" + control + "public, max-age=5, s-maxage=9", affinities: true, control: "private, max-age=5"},
+			"Jetty's login":       {says: login + "\nExpires: Thu, 01 Jan 1970 00:00:00 GMT", affinities: true, control: "private"},
 			"file with a cookie":  {says: login + "\n" + control + "public", control: "public"},
 			"file of a user":      {asks: "Cookie: sid=1"},
-			"form of a user":      {method: "POST", asks: "Cookie: sid=1", pins: true},
-			"script's form":       {method: "POST", asks: "Host: h\nOrigin: https://h", pins: true},
+			"form of a user":      {method: "POST", asks: "Cookie: sid=1", affinities: true},
+			"script's form":       {method: "POST", asks: "Host: h\nOrigin: https://h", affinities: true},
 			"program":             {method: "POST"},
 			"Java program":        {asks: acceptHTML + "\nUser-Agent: Java/17"},
 			"error":               {path: "/missing", asks: acceptHTML},
 			"another site's form": {method: "POST", asks: acceptHTML + "\nSec-Fetch-Site: cross-site"},
-			"pinned":              {asks: b.pinOf(a) + "\n" + acceptHTML},
-			"renewal":             {asks: b.pinOf(a), says: login, pins: true, control: "private"},
+			"pinned":              {asks: b.affinityOf(a) + "\n" + acceptHTML},
+			"renewal":             {asks: b.affinityOf(a), says: login, affinities: true, control: "private"},
 			"page for a CDN":      {asks: acceptHTML, says: control + "private\nSurrogate-Control: max-age=9", control: "private"},
 			"stand-in":            {asks: acceptHTML + "\n" + away},
-			"login at a stand-in": {asks: away, says: login, pins: true, control: "private"},
+			"login at a stand-in": {asks: away, says: login, affinities: true, control: "private"},
 			"form at a stand-in":  {method: "POST", asks: away},
 		} {
 			says := url.Values{}
@@ -204,7 +204,7 @@ func TestWhichAnswersPin(t *testing.T) {
 			if !strings.Contains(c.asks+c.says, "Cookie") && cookieIn(got.header, cookie) == "" {
 				cookie = "BAYEUX_BROWSER"
 			}
-			if pins := cookieIn(got.header, cookie) != ""; pins != c.pins || strings.Join(got.header["Cache-Control"], "|") != c.control {
+			if affinities := cookieIn(got.header, cookie) != ""; affinities != c.affinities || strings.Join(got.header["Cache-Control"], "|") != c.control {
 				t.Errorf("%s: %v", name, got.header)
 			}
 		}
@@ -215,8 +215,8 @@ func TestWhichAnswersPin(t *testing.T) {
 func TestBrowsersSpreadAndStay(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a, c := newPageServer(t, "a"), newPageServer(t, "c")
-		first, second := startWithComets(t, quickConfig(), a, c), startWithComets(t, quickConfig(), a, c, newPageServer(t, "d"))
+		a, c := newAppServer(t, "a"), newAppServer(t, "c")
+		first, second := startWithComets(t, quickConfig(), a, c), startWithComets(t, quickConfig(), a, c, newAppServer(t, "d"))
 		users, programs := map[string]int{}, map[string]int{}
 		for range 200 {
 			login := first.get("/?Set-Cookie=sid=1", acceptHTML)
@@ -235,11 +235,11 @@ func TestBrowsersSpreadAndStay(t *testing.T) {
 	})
 }
 
-// Sessions from before the switch go on, on the fast path too, and an upgrade pins their browser.
+// Sessions from before the switch go on, on the fast path too, and an upgrade binds their browser.
 func TestRouteCookie(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a, c := newPageServer(t, "a"), newPageServer(t, "c")
+		a, c := newAppServer(t, "a"), newAppServer(t, "c")
 		cfg := quickConfig()
 		cfg.Comets, cfg.Routing.RouteCookie = []string{a.url() + " name=a", c.url() + " name=c"}, "JSESSIONID"
 		b := runBalancer(t, cfg, nil)
@@ -261,17 +261,17 @@ func TestRouteCookie(t *testing.T) {
 }
 
 // Another server would deny the handshake for good.
-func TestPinnedHandshakeWaitsForItsServer(t *testing.T) {
+func TestBoundHandshakeWaitsForItsServer(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a, c := newPageServer(t, "a"), newPageServer(t, "c")
+		a, c := newAppServer(t, "a"), newAppServer(t, "c")
 		cfg := quickConfig()
 		cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
 		b := startWithComets(t, cfg, a, c)
 		full, _ := backendOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
 		defer full.Release()
 		for range 2 { // it turns out to be full, and is known to be
-			if got := b.post(handshakeBody, b.pinOf(a)).one(t); !got.advises("handshake") {
+			if got := b.post(handshakeBody, b.affinityOf(a)).one(t); !got.advises("handshake") {
 				t.Errorf("%+v", got)
 			}
 		}
@@ -279,7 +279,7 @@ func TestPinnedHandshakeWaitsForItsServer(t *testing.T) {
 }
 
 // nginx speaks HTTP/1.0 to what is behind it, unless it is told otherwise.
-func TestPinInAStreamedAnswerToHTTP10(t *testing.T) {
+func TestAffinityInAStreamedAnswerToHTTP10(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b, r := startWithRecorder(t)
@@ -291,20 +291,20 @@ func TestPinInAStreamedAnswerToHTTP10(t *testing.T) {
 }
 
 // Another tab may just have logged in at another server.
-func TestFirstPageWithoutALoginLeavesThePinAlone(t *testing.T) {
+func TestFirstPageWithoutALoginLeavesTheAffinityCookieAlone(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		if got := startWithComets(t, quickConfig(), newPageServer(t, "a")).get("/", acceptHTML); cookieIn(got.header, "HALLEY_SERVER") != "" {
+		if got := startWithComets(t, quickConfig(), newAppServer(t, "a")).get("/", acceptHTML); cookieIn(got.header, "HALLEY_SERVER") != "" {
 			t.Error(got.header)
 		}
 	})
 }
 
-func TestApplicationsOfOneHostHaveTheirOwnPins(t *testing.T) {
+func TestApplicationsOfOneHostHaveTheirOwnAffinity(t *testing.T) {
 	t.Parallel()
 	a, c := DefaultConfig().Cookie, DefaultConfig().Cookie
 	a.Path, c.Path = "/a/cometd", "/c/cometd"
-	if pin := pinCookieOf(a); pin.Name == pinCookieOf(c).Name || pin.Path != "/" {
-		t.Errorf("%+v", pin)
+	if affinity := affinityCookieOf(a); affinity.Name == affinityCookieOf(c).Name || affinity.Path != "/" {
+		t.Errorf("%+v", affinity)
 	}
 }

@@ -33,7 +33,7 @@ func (b *Balancer) Drain(name string, force bool) error {
 	return b.beginDrain(name, force, fleet.MoveClients)
 }
 
-// DrainKeepingClients is like [Balancer.Drain], but moves nobody: the comet gets no new users, and keeps the pages and
+// DrainKeepingClients is like [Balancer.Drain], but moves nobody: the comet gets no new users, and keeps the application requests and
 // sessions of those that it has. A later call of either method replaces the earlier.
 func (b *Balancer) DrainKeepingClients(name string, force bool) error {
 	return b.beginDrain(name, force, fleet.KeepClients)

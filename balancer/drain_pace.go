@@ -70,7 +70,7 @@ func (dr *drain) noteDeparture(c arrival.Client) {
 
 // identifyClient returns what a moved client is recognized by when it handshakes again.
 func (b *Balancer) identifyClient(rq *request) arrival.Client {
-	return arrival.Client{uint32(clientKeyOf(rq.Pin)), uint32(clientKeyOf(b.fleet.BrowserID(rq.Cookie))), uint32(maphash.Comparable(keySeed, rq.IP))}
+	return arrival.Client{uint32(clientKeyOf(rq.Affinity)), uint32(clientKeyOf(b.fleet.BrowserID(rq.Cookie))), uint32(maphash.Comparable(keySeed, rq.IP))}
 }
 
 // noteHandshake tells the moves that are under way what has happened to a client's handshake at a comet.

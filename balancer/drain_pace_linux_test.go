@@ -29,7 +29,7 @@ func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 			a := newBayeuxComet(t, "a")
 			b := lopsidedFleet(t, a, newFakeComet(t, "c", deny))
 			for range 80 {
-				conn := b.dial("/cometd", b.pinOf(a))
+				conn := b.dial("/cometd", b.affinityOf(a))
 				writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 				go func() {
 					conn.SetReadDeadline(time.Time{})
@@ -57,12 +57,12 @@ func TestDenialOnANewWebSocketIsRead(t *testing.T) {
 		}
 		echoSocket(w, r)
 	}))
-	pin := b.pinOf(a)
-	old := b.dial("/cometd", pin)
+	affinity := b.affinityOf(a)
+	old := b.dial("/cometd", affinity)
 	writeSocket(t, old, "2", "/meta/connect", askSocket(t, old, "1", "/meta/handshake", "").ClientID)
 	b.drain(a)
 	readReply(t, old)
-	conn, _, err := (&websocket.Dialer{NetDialContext: testenv.Dialer(t), EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {pin[len("Cookie: "):]}})
+	conn, _, err := (&websocket.Dialer{NetDialContext: testenv.Dialer(t), EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {affinity[len("Cookie: "):]}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestDrainPacesWebSockets(t *testing.T) {
 	a := newBayeuxComet(t, "a")
 	b := lopsidedFleet(t, a, newBayeuxComet(t, "c"))
 	for range 60 {
-		conn := b.dial("/cometd", b.pinOf(a))
+		conn := b.dial("/cometd", b.affinityOf(a))
 		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 	}
 	b.drain(a)

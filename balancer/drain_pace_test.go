@@ -63,10 +63,10 @@ func newPlannedMove(v virtualNet, users int, admit func(http.ResponseWriter) (ok
 	return m
 }
 
-func (m *plannedMove) newBrowser(home *fakeComet) *http.Client {
+func (m *plannedMove) newBrowser(loginServer *fakeComet) *http.Client {
 	jar, _ := cookiejar.New(nil)
 	site, _ := url.Parse(m.url)
-	jar.SetCookies(site, []*http.Cookie{{Name: "HALLEY_SERVER", Value: sticky.NewCookie(m.comet(home).NameTag)}})
+	jar.SetCookies(site, []*http.Cookie{{Name: "HALLEY_SERVER", Value: sticky.NewCookie(m.comet(loginServer).NameTag)}})
 	browser := &http.Client{Jar: jar, Transport: &http.Transport{DialContext: m.v.network.Host("client").DialContext}}
 	m.t.Cleanup(browser.CloseIdleConnections)
 	return browser

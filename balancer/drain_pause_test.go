@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -44,7 +45,7 @@ func TestPausedDrainClosesNoWebSocket(t *testing.T) {
 		cfg.Comets = []string{"http://" + drained.addr + " name=drained", "http://" + sick.addr}
 		b, client := v.run(cfg, nil)
 		dialer := websocket.Dialer{NetDialContext: v.network.Host("client").DialContext}
-		cookie := strings.TrimPrefix(b.pinOf(drained), "Cookie: ")
+		cookie := strings.TrimPrefix(b.affinityOf(drained), "Cookie: ")
 		conn, _, err := dialer.Dial("ws://"+client.RemoteAddr().String()+"/cometd", http.Header{"Cookie": {cookie}})
 		if err != nil {
 			t.Fatal(err)

@@ -12,11 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+	"golang.org/x/time/rate"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/valyala/fasthttp"
-	"golang.org/x/time/rate"
 )
 
 // Only a successful connect reply is rewritten to move the client; other answers pass unchanged. The access log records
@@ -202,27 +203,27 @@ func TestDrainSparesAPollThatMovesItsClient(t *testing.T) {
 
 // startRoutingByAddress is a balancer that goes by address alone, in front of a server to which all
 // clients of the test belong, and another.
-func startRoutingByAddress(t *testing.T) (b *testBalancer, home *fakeComet, here, there *bayeuxServer) {
+func startRoutingByAddress(t *testing.T) (b *testBalancer, loginServer *fakeComet, here, there *bayeuxServer) {
 	t.Helper()
 	cfg := quickConfig()
 	cfg.Keys = Keys{IP: true}
 	here, there = newBayeuxServer(time.Minute, "stays"), newBayeuxServer(time.Minute, "moved")
-	home, away := newFakeComet(t, "a", here.ServeHTTP), newFakeComet(t, "b", there.ServeHTTP)
-	b = startWithFastPathIf(t, true, cfg, home, away)
+	loginServer, away := newFakeComet(t, "a", here.ServeHTTP), newFakeComet(t, "b", there.ServeHTTP)
+	b = startWithFastPathIf(t, true, cfg, loginServer, away)
 	if b.post(publishBody("1", "stays")).one(t).failed() { // it is the other way round
-		home.serve(there.ServeHTTP)
+		loginServer.serve(there.ServeHTTP)
 		away.serve(here.ServeHTTP)
-		home = away
+		loginServer = away
 	}
-	return b, home, here, there
+	return b, loginServer, here, there
 }
 
 // The poll of a client that was moved before uses up no turn of a drain.
 func TestDrainTurnsByAddress(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
-		b, home, here, _ := startRoutingByAddress(t)
-		b.drain(home)
-		dr := backendOf(b.comet(home)).drain.Load()
+		b, loginServer, here, _ := startRoutingByAddress(t)
+		b.drain(loginServer)
+		dr := backendOf(b.comet(loginServer)).drain.Load()
 		dr.maxRate.SetLimit(0) // none comes
 		dr.maxRate.SetBurst(1)
 		poll := func(session string) parsedReply {
@@ -276,10 +277,10 @@ func TestDrainTurnsGivenBack(t *testing.T) {
 // A 402 is recognized even if the draining comet would compress it. The next comet gets the original request.
 func TestDrainByAddressOfCompressingComet(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
-		b, home, here, there := startRoutingByAddress(t)
+		b, loginServer, here, there := startRoutingByAddress(t)
 		here.note(func() { here.gzips = true })
-		b.drain(home)
-		backendOf(b.comet(home)).drain.Load().maxRate.SetBurst(0)
+		b.drain(loginServer)
+		backendOf(b.comet(loginServer)).drain.Load().maxRate.SetBurst(0)
 		for _, body := range []string{publishBody("1", "moved"), strings.Replace(connectBody("1", "moved"), `"id"`, `"advice":{"timeout":0},"id"`, 1)} {
 			if r := b.post(body, "Accept-Encoding: gzip").one(t); r.failed() {
 				t.Errorf("%s: %+v", body, r)

@@ -231,15 +231,15 @@ func TestDrainByAddress(t *testing.T) {
 		}
 		b := startWithComets(t, cfg, comets...)
 		id := b.post(handshakeBody).one(t).ClientID
-		home := comets[0]
-		servers[home.addr].mu.Lock()
-		_, here := servers[home.addr].queues[id]
-		servers[home.addr].mu.Unlock()
+		loginServer := comets[0]
+		servers[loginServer.addr].mu.Lock()
+		_, here := servers[loginServer.addr].queues[id]
+		servers[loginServer.addr].mu.Unlock()
 		if !here {
-			home = comets[1]
+			loginServer = comets[1]
 		}
-		servers[home.addr].note(func() { servers[home.addr].queues["another"] = nil })
-		b.drain(home)
+		servers[loginServer.addr].note(func() { servers[loginServer.addr].queues["another"] = nil })
+		b.drain(loginServer)
 		if r := b.post(publishBody("1", id)).one(t); r.failed() {
 			t.Fatalf("a publish while it drains: %+v", r)
 		}
@@ -252,7 +252,7 @@ func TestDrainByAddress(t *testing.T) {
 		}
 		// So does a poll, as its client sent it: it is held there.
 		away := comets[0]
-		if away == home {
+		if away == loginServer {
 			away = comets[1]
 		}
 		answers := make(chan *httpResult, 1)
@@ -267,8 +267,8 @@ func TestDrainByAddress(t *testing.T) {
 				t.Errorf("timeouts %q", ms)
 			}
 		})
-		servers[home.addr].note(func() {
-			if _, there := servers[home.addr].queues[moved]; there && moved != id {
+		servers[loginServer.addr].note(func() {
+			if _, there := servers[loginServer.addr].queues[moved]; there && moved != id {
 				t.Error("the new session is where the old one was")
 			}
 		})
@@ -288,19 +288,19 @@ func TestDrainByAddressReadsTheReplies(t *testing.T) {
 		comets := []*fakeComet{newFakeComet(t, "a", servers[0].ServeHTTP), newFakeComet(t, "b", servers[1].ServeHTTP)}
 		b := startWithComets(t, cfg, comets...)
 		id := b.post(handshakeBody).one(t).ClientID
-		home := 0
-		if comets[home].requests() == 0 {
-			home = 1
+		loginServer := 0
+		if comets[loginServer].requests() == 0 {
+			loginServer = 1
 		}
 		// A held poll keeps the drain from being done.
-		servers[home].note(func() { servers[home].queues["held"] = nil })
+		servers[loginServer].note(func() { servers[loginServer].queues["held"] = nil })
 		held := make(chan *httpResult, 1)
 		go func() { held <- b.post(connectBody("1", "held")) }()
-		b.until("it is held", func() bool { return b.comet(comets[home]).Load.Held.Load() == 1 })
-		defer func() { servers[home].queue("held", "bye"); <-held }()
-		b.drain(comets[home])
+		b.until("it is held", func() bool { return b.comet(comets[loginServer]).Load.Held.Load() == 1 })
+		defer func() { servers[loginServer].queue("held", "bye"); <-held }()
+		b.drain(comets[loginServer])
 
-		servers[home].queue(id, "402::session_unknown")
+		servers[loginServer].queue(id, "402::session_unknown")
 		if got := b.post(connectBody("2", id)); len(got.replies) != 2 || !movedReply(got.replies[1]) {
 			t.Errorf("want the message and the advice to handshake, got %s", got.body)
 		}

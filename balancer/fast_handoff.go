@@ -87,7 +87,7 @@ func (c *clientConn) Run(w *workerpool.Worker) {
 	if c.tls != nil {
 		conn = c.tls
 	}
-	_ = h.loop.b.server.ServeConn(conn) // the error only says how the connection ended
+	_ = h.loop.b.httpServer.ServeConn(conn) // the error only says how the connection ended
 	h.releasePriorAttempt()
 }
 

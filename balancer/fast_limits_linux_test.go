@@ -390,7 +390,7 @@ func TestFastPathMakesRoom(t *testing.T) {
 		}
 		return some
 	})
-	if err := getsPage(t, b.connection()); err != nil {
+	if err := getsAppResponse(t, b.connection()); err != nil {
 		t.Errorf("there is no room: %v", err)
 	}
 	isClosedByPeer(t, half)

@@ -22,7 +22,7 @@ const (
 	exitNone exitReason = iota
 	// exitUnfinished: the request is incomplete, and also stays.
 	exitUnfinished
-	// exitOther: the request is unusual: a page, an upgrade, a GET, a chunked body.
+	// exitOther: the request is unusual: an application request, an upgrade, a GET, a chunked body.
 	exitOther
 	// exitPipelined: another request follows immediately.
 	exitPipelined
@@ -175,7 +175,7 @@ func isPlainHost(host []byte) bool {
 func (l *fastLoop) routeRequest(rq *request) (fleet.Decision, exitReason) {
 	d := l.b.fleet.Route(&rq.RoutingKeys)
 	if d.Reason == ReasonIP || d.Reason == ReasonNoKey { // the others need not pay for reading more cookies
-		rq.readPinAndRoute(&l.header)
+		rq.readAffinityAndRoute(&l.header)
 		if rq.HasCookies {
 			d = l.b.fleet.Route(&rq.RoutingKeys)
 		}

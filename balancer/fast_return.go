@@ -63,7 +63,7 @@ func (c *fastConn) mayAwaitPlace() bool {
 func (c *fastConn) awaitPlace(why exitReason, p *parkedRequest) {
 	l, b := c.loop, c.loop.b
 	rq := &l.rq
-	rq.readPinAndRoute(&l.header)
+	rq.readAffinityAndRoute(&l.header)
 	if d := b.fleet.Route(&rq.RoutingKeys); d.Comet != nil && b.admission.takeReturn(&rq.conf.Config) {
 		p.admitted = true
 		p.isReturn = true

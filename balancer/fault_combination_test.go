@@ -173,12 +173,12 @@ func TestMaintenancePageShowsOnlyWhileUsersGetErrors(t *testing.T) {
 		app.begin(faultHealth)
 		time.Sleep(5 * time.Second)
 		s.wantVisitorsAt(app)
-		app.begin(faultPages)
+		app.begin(faultAppRequests)
 		for address := range 5 {
 			s.newUser(address).load("/")
 		}
 		s.wantVisitorsAt(sorry)
-		app.end(faultPages)
+		app.end(faultAppRequests)
 		time.Sleep(time.Minute + time.Second) // the errors expire, and the next check notices that
 		s.wantVisitorsAt(app)
 	})
@@ -356,7 +356,7 @@ func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
 		working, broken := s.servers[0], s.servers[1]
 		u := s.newUser(s.addressOf(broken))
 		u.load("/login")
-		broken.begin(faultPages)
+		broken.begin(faultAppRequests)
 		for range 20 {
 			u.load("/")
 		}
@@ -371,7 +371,7 @@ func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		s.wantVisitorsAt(working)
 		working.want(Suspect, "checks_failed")
-		broken.end(faultPages)
+		broken.end(faultAppRequests)
 		if got := u.load("/"); got != broken.name {
 			t.Errorf("the user got the page of %q, want that of the server with the login", got)
 		}
@@ -432,9 +432,9 @@ func TestOneFailedPageMovesNoLoginAndEndsNoSession(t *testing.T) {
 				u.load("/login")
 				time.Sleep(20 * time.Second)
 				before := s.timesDown()
-				app.begin(faultPages)
+				app.begin(faultAppRequests)
 				u.load("/")
-				app.end(faultPages)
+				app.end(faultAppRequests)
 				time.Sleep(10 * time.Second)
 				if got := u.load("/"); got != app.name || s.timesDown() != before {
 					t.Errorf("the user got the page of %q, and the server is %s; want it to keep its users", got, app.status().State)

@@ -126,7 +126,7 @@ func (s *schedule) anyLetsUsersIn() bool {
 	})
 }
 
-func (s *schedule) anyServesPages() bool {
+func (s *schedule) anyServesApplication() bool {
 	return slices.ContainsFunc(s.servers, func(server *siteServer) bool {
 		return (server.role == roleApplication || server.role == roleSpare) && !s.suffers(server, deaths...)
 	})
@@ -164,7 +164,7 @@ func (s *schedule) play() {
 		}
 	})
 	time.Sleep(lastFaultBegins + leavingTime - s.now())
-	for n := 200; n < 220 && s.anyServesPages(); n++ {
+	for n := 200; n < 220 && s.anyServesApplication(); n++ {
 		if got := s.user(n).load("/"); got == "" || strings.HasPrefix(got, string(roleSorry)) {
 			s.fail("a visitor got the page of %q, want one of a server that works", cmp.Or(got, "nobody"))
 			break

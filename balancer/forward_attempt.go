@@ -132,7 +132,7 @@ func (a *attempt) addToCometLoad() (end func()) {
 	load, granted := a.Comet.Load, a.permit
 	var awaitedByDrain *atomic.Int64
 	switch hasBody := a.rq.body != nil || len(a.rq.out.Body) > 0; {
-	case a.rq.Kind == fleet.KindPage && hasBody:
+	case a.rq.Kind == fleet.KindAppRequest && hasBody:
 		awaitedByDrain = &load.Uploads
 	case a.rq.IsForApplication() && !a.rq.Upgrade:
 		awaitedByDrain = &load.Downloads

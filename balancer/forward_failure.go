@@ -155,8 +155,8 @@ func (f *failedAttempt) otherCometOr(v verdict) verdict {
 // faultOf returns the fault to charge to the comet for a failed request, or "" if there is none.
 //
 // An idle connection found closed is not a fault, since comets may close them at any time. Nor is an
-// abort by the client or the balancer; the end of a WebSocket is never reported here. For pages only dial
-// failures count, because other failures say more about the page than about the comet.
+// abort by the client or the balancer; the end of a WebSocket is never reported here. For application requests only dial
+// failures count, because other failures say more about the application than about the comet.
 func faultOf(s upstream.Stage, k fleet.Kind, reused bool) fleet.Fault {
 	if s == upstream.DialTimeout || s == upstream.Unreachable || s == upstream.TLSTimeout {
 		return fleet.FaultDial

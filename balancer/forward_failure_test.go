@@ -119,7 +119,7 @@ func TestFaults(t *testing.T) {
 			{fleet.KindBayeux, true, map[upstream.Stage]fleet.Fault{
 				upstream.DialTimeout: fleet.FaultDial, upstream.Unreachable: fleet.FaultDial, upstream.TLSTimeout: fleet.FaultDial, upstream.Answering: fleet.FaultBroken, upstream.Timeout: fleet.FaultTimeout,
 			}},
-			{fleet.KindPage, false, map[upstream.Stage]fleet.Fault{upstream.DialTimeout: fleet.FaultDial, upstream.Unreachable: fleet.FaultDial, upstream.TLSTimeout: fleet.FaultDial}},
+			{fleet.KindAppRequest, false, map[upstream.Stage]fleet.Fault{upstream.DialTimeout: fleet.FaultDial, upstream.Unreachable: fleet.FaultDial, upstream.TLSTimeout: fleet.FaultDial}},
 		} {
 			if got := faultOf(s, c.kind, c.reused); got != c.want[s] {
 				t.Errorf("%v, reused %v: %q, want %q", s, c.reused, got, c.want[s])
@@ -133,7 +133,7 @@ func TestFaults(t *testing.T) {
 		if got := [2]fleet.Fault{faultOfStatus(status, fleet.KindBayeux, false), faultOfStatus(status, fleet.KindBayeux, true)}; got != want {
 			t.Errorf("%d: %q, want %q", status, got, want)
 		}
-		if got := faultOfStatus(status, fleet.KindPage, false); got != "" {
+		if got := faultOfStatus(status, fleet.KindAppRequest, false); got != "" {
 			t.Errorf("%d of a page: %q", status, got)
 		}
 	}

@@ -116,7 +116,7 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	under := isUnderPath(h, rq.conf.Path)
 	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
 	rq.Navigates = headers.Navigates(h)
-	rq.Endpoint = under && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // pages may lie below the path
+	rq.Endpoint = under && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // the application may lie below the path
 	switch {
 	case headers.IsUpgrade(h) && body != nil:
 		b.refuseRequest(ctx, reasonUpgradeBody, fasthttp.StatusBadRequest, "an upgrade request must not have a body\n")
@@ -131,16 +131,16 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	case under:
 		b.serveBayeux(ctx, rq, body)
 	case b.pages == nil || !b.pages(ctx):
-		b.servePage(ctx, rq, body)
+		b.serveAppRequest(ctx, rq, body)
 	}
 }
 
 // newRequest gathers the facts by which any request is routed.
 func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	rq := &request{ctx: ctx, wait: takeWaitState(ctx)}
-	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordPage}
+	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordAppRequest}
 	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), peerOf(ctx), ctx.IsTLS())
-	rq.readPinAndRoute(&ctx.Request.Header)
+	rq.readAffinityAndRoute(&ctx.Request.Header)
 	if rq.conf.CometProxyProtocol != upstream.ProxyOff { // each address may cost a system call
 		rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
 	}
@@ -162,7 +162,7 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 // initFromHeader fills in rq from the request header.
 func (rq *request) initFromHeader(h *fasthttp.RequestHeader, conf *configSnapshot, peer netip.Addr, https bool) {
 	rq.conf = conf
-	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindPage, IP: conf.proxies.ClientAddr(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
+	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindAppRequest, IP: conf.proxies.ClientAddr(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
 	rq.head = headers.NewRequest(conf.headerRules, h, peer, conf.proxies.IsTrusted(peer), https)
 	rq.head.Client = rq.IP
 	rq.idempotency = notIdempotent
@@ -254,10 +254,10 @@ const maxBufferedBody = 8 << 10
 // before the balancer serves.
 func (b *Balancer) ServePages(handler func(*fasthttp.RequestCtx) bool) { b.pages = handler }
 
-// servePage proxies requests outside the Bayeux path, where existing fleets serve their pages. They are
+// serveAppRequest proxies requests outside the Bayeux path, where existing fleets serve their pages. They are
 // routed to the server that has the user's login. Any method and size is allowed,
 // in full duplex.
-func (b *Balancer) servePage(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
+func (b *Balancer) serveAppRequest(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	h := &ctx.Request.Header
 	length := int64(h.ContentLength())
 	switch {

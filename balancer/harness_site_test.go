@@ -34,15 +34,15 @@ const (
 type fault string
 
 const (
-	faultKilled     fault = "killed"
-	faultSilent     fault = "silent"
-	faultBadGateway fault = "502" // the application has died behind its web server
-	faultHealth     fault = "health"
-	faultSlowHealth fault = "slow health"
-	faultHandshakes fault = "handshakes"
-	faultLoginHangs fault = "login hangs"
-	faultConnects   fault = "connects"
-	faultPages      fault = "pages"
+	faultKilled      fault = "killed"
+	faultSilent      fault = "silent"
+	faultBadGateway  fault = "502" // the application has died behind its web server
+	faultHealth      fault = "health"
+	faultSlowHealth  fault = "slow health"
+	faultHandshakes  fault = "handshakes"
+	faultLoginHangs  fault = "login hangs"
+	faultConnects    fault = "connects"
+	faultAppRequests fault = "pages"
 )
 
 type siteServer struct {
@@ -170,7 +170,7 @@ func (s *siteServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		waitOrGiveUp(r, 3*time.Second)
 	case r.URL.Path == "/health" && s.has(faultHealth):
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case r.URL.Path != "/health" && s.has(faultPages):
+	case r.URL.Path != "/health" && s.has(faultAppRequests):
 		w.WriteHeader(http.StatusInternalServerError)
 	default:
 		if r.URL.Path == "/login" {

@@ -523,7 +523,7 @@ func (r *testBalancer) cookieOf(c *fakeComet) string {
 	return "Cookie: BAYEUX_BROWSER=" + string(r.comet(c).NameTag) + "0123456789ABCDEFGH"
 }
 
-func (r *testBalancer) pinOf(c *fakeComet) string {
+func (r *testBalancer) affinityOf(c *fakeComet) string {
 	return "Cookie: HALLEY_SERVER=" + sticky.NewCookie(r.comet(c).NameTag)
 }
 

@@ -252,8 +252,8 @@ var framings = map[string]func(n int64) int64{
 	"chunked":      func(int64) int64 { return -1 },
 }
 
-// getsPage sends a request on a connection and reads the answer.
-func getsPage(t *testing.T, conn net.Conn) error {
+// getsAppResponse sends a request on a connection and reads the answer.
+func getsAppResponse(t *testing.T, conn net.Conn) error {
 	t.Helper()
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	if _, err := io.WriteString(conn, "GET /page HTTP/1.1\r\nHost: a\r\n\r\n"); err != nil {

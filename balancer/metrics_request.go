@@ -47,8 +47,8 @@ type requestRecord struct {
 type recordKind uint8
 
 const (
-	// recordPage: no Bayeux message.
-	recordPage recordKind = iota
+	// recordAppRequest: no Bayeux message.
+	recordAppRequest recordKind = iota
 	// recordMessage: Bayeux messages that are answered at once.
 	recordMessage
 	// recordPoll: a /meta/connect is among them; it may be held.

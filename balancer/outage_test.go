@@ -16,12 +16,12 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// twoServers is an application on the servers home and other, in virtual time, with a user who is pinned to home.
+// twoServers is an application on two servers, in virtual time, with a user who is bound to loginServer.
 type twoServers struct {
 	*testBalancer
-	v           virtualNet
-	home, other *fakeComet
-	host        *memnet.Host // of home
+	v                  virtualNet
+	loginServer, other *fakeComet
+	host               *memnet.Host // of loginServer
 }
 
 // application names its server after the time in the query. Each response issues a session cookie, and another one.
@@ -50,8 +50,8 @@ func application(name string) http.HandlerFunc {
 func newTwoServers(t *testing.T, cfg Config) *twoServers {
 	t.Helper()
 	v := newVirtualNet(t)
-	s := &twoServers{v: v, home: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
-	cfg.Comets = []string{s.home.url(), s.other.url()}
+	s := &twoServers{v: v, loginServer: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
+	cfg.Comets = []string{s.loginServer.url(), s.other.url()}
 	s.testBalancer, _ = v.run(cfg, nil)
 	t.Cleanup(v.network.Heal)
 	time.Sleep(5 * time.Second)
@@ -66,7 +66,7 @@ func (s *twoServers) begin(line, body string, headers ...string) net.Conn {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { conn.Close() })
-	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: h\r\n%s; sid=home\r\n%sContent-Length: %d\r\n\r\n%s", line, s.pinOf(s.home), strings.Join(headers, ""), len(body), body)
+	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: h\r\n%s; sid=home\r\n%sContent-Length: %d\r\n\r\n%s", line, s.affinityOf(s.loginServer), strings.Join(headers, ""), len(body), body)
 	time.Sleep(50 * time.Millisecond)
 	return conn
 }
@@ -198,7 +198,7 @@ func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 			testenv.NeedVirtualTime(t)
 			testenv.Run(t, func(t *testing.T) {
 				s := newTwoServers(t, cfg)
-				s.home.serve(func(w http.ResponseWriter, r *http.Request) {
+				s.loginServer.serve(func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Path == cfg.CheckPath {
 						<-r.Context().Done()
 						return
@@ -215,7 +215,7 @@ func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 				if !staysOpenFor(conn, 39*time.Second) {
 					t.Error("the connection was closed while the server was sending")
 				}
-				s.untilState(s.home, Down)
+				s.untilState(s.loginServer, Down)
 				time.Sleep(2 * time.Second) // for the handler to end
 			})
 		})
@@ -227,7 +227,7 @@ func TestWaitingRequestMovesWhenItsServerRefuses(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		s := newTwoServers(t, DefaultConfig())
 		s.host.Swallow()
-		s.untilState(s.home, Down)
+		s.untilState(s.loginServer, Down)
 		waiting, began := s.begin("GET /", ""), time.Now()
 		s.host.Kill()
 		s.v.network.Heal()
@@ -244,11 +244,11 @@ func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				s := newTwoServers(t, DefaultConfig())
 				conn := s.begin("GET "+download, "")
-				s.drain(s.home)
+				s.drain(s.loginServer)
 				time.Sleep(want - time.Second)
-				before := ProgressOfDrain(s.Comets(), s.home.url())
+				before := ProgressOfDrain(s.Comets(), s.loginServer.url())
 				time.Sleep(2 * time.Second)
-				if after := s.progress(s.home); before.Done || before.Downloads != 1 || !after.Done {
+				if after := s.progress(s.loginServer); before.Done || before.Downloads != 1 || !after.Done {
 					t.Errorf("got %+v and then %+v, want it done after %v", before, after, want)
 				}
 				s.expect(conn, "200 home")
@@ -261,10 +261,10 @@ func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
 func TestPollsAtAStandInLeaveTheLoginAlone(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		home, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
-		r := startWithFastPathIf(t, true, quickConfig(), home, other)
-		login := "; sid=home; " + strings.TrimPrefix(r.pinOf(home), "Cookie: ")
-		for at, want := range map[*fakeComet]string{home: "home", other: ""} {
+		loginServer, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
+		r := startWithFastPathIf(t, true, quickConfig(), loginServer, other)
+		login := "; sid=home; " + strings.TrimPrefix(r.affinityOf(loginServer), "Cookie: ")
+		for at, want := range map[*fakeComet]string{loginServer: "home", other: ""} {
 			got := r.post(connectBody("1", "c"), r.cookieOf(at)+login)
 			if got.body != at.name || cookieIn(got.header, "sid") != want || cookieIn(got.header, "new") != "1" {
 				t.Errorf("%s set %q, want sid=%q and its new cookie", got.body, got.header["Set-Cookie"], want)
@@ -276,7 +276,7 @@ func TestPollsAtAStandInLeaveTheLoginAlone(t *testing.T) {
 func TestVisitorsLeaveAMaintenancePage(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		site, sorry, cfg := newPageServer(t, "site"), newPageServer(t, "sorry"), quickConfig()
+		site, sorry, cfg := newAppServer(t, "site"), newAppServer(t, "sorry"), quickConfig()
 		cfg.Comets = []string{site.url(), sorry.url() + " backup"}
 		site.kill()
 		r := runBalancer(t, cfg, nil)

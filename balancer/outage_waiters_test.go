@@ -16,7 +16,7 @@ func TestRequestsLeaveTheQueueAfterAPause(t *testing.T) {
 		s := newTwoServers(t, cfg)
 		for range 2 {
 			s.host.Freeze()
-			s.untilState(s.home, Down)
+			s.untilState(s.loginServer, Down)
 			waiting := s.begin("GET /", "")
 			s.host.Heal()
 			s.expect(waiting, "200 home")

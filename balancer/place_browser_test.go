@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// Requests other than a GET of a top-level page may never get the pin, so they must stay at the server of their address.
+// Requests other than a GET of a top-level page may never get the affinity cookie, so they must stay at the server of their address.
 func TestOnlyTopLevelPagesOfALargeOfficeSpread(t *testing.T) {
 	for name, c := range map[string]struct {
 		method, headers string
@@ -45,9 +45,9 @@ func TestOnlyTopLevelPagesOfALargeOfficeSpread(t *testing.T) {
 	}
 }
 
-// A request with a login but without the pin is routed by its address, so the login has to be there.
-func TestNoOverflowWhileALoginReachesFurtherThanThePin(t *testing.T) {
-	for attributes, widenPin := range map[string]func(*Config){
+// A request with a login but without the affinity cookie is routed by its address, so the login has to be there.
+func TestNoOverflowWhileALoginReachesFurtherThanTheAffinityCookie(t *testing.T) {
+	for attributes, widenAffinity := range map[string]func(*Config){
 		"Domain=example.com":                              func(c *Config) { c.Cookie.Domain = "example.com" },
 		"Max-Age=7200; HttpOnly":                          func(c *Config) { c.Cookie.MaxAge = 7200 },
 		"Expires=Sat, 01 Jan 2000 00:20:00 GMT; HttpOnly": func(c *Config) { c.Cookie.MaxAge = 1200 }, // virtual time begins that day
@@ -106,7 +106,7 @@ func TestNoOverflowWhileALoginReachesFurtherThanThePin(t *testing.T) {
 				cfg.Cookie.HTTPOnly = false
 				reload()
 				officeMustUse(1, "after the warning has ended, and a reload that does not widen the pin")
-				widenPin(&cfg)
+				widenAffinity(&cfg)
 				reload()
 				get("/login")
 				officeMustUse(2, "with a wider pin")

@@ -196,8 +196,8 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 	}
 	if m.next != nil && browser != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(m.next.NameTag, browser)))
-		if pin := b.fleet.MissingPin(&rq.RoutingKeys); pin != "" {
-			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.pinCookie.SetCookie(pin))
+		if affinity := b.fleet.MissingAffinity(&rq.RoutingKeys); affinity != "" {
+			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.affinityCookie.SetCookie(affinity))
 		}
 	}
 	return m.next != nil

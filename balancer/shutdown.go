@@ -8,12 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 )
 
 // ErrHandedOver tells Serve that another process already accepts connections on the same sockets. Cancel Serve's
@@ -49,7 +50,7 @@ func (b *Balancer) shutDown(within time.Duration) {
 	brief, done := context.WithTimeout(ctx, cleanupTimeout)
 	b.clients.closeIdle(brief)
 	done()
-	if err := b.server.ShutdownWithContext(ctx); err != nil {
+	if err := b.httpServer.ShutdownWithContext(ctx); err != nil {
 		b.log.Warn("some requests did not end in time", zap.Int("connections", b.clients.len()+b.fast.len()))
 	}
 	closing.Wait()

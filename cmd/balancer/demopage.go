@@ -48,7 +48,7 @@ func (p *process) addDemoPage(ctx context.Context) (err error) {
 func (f *demoFleet) Comets() []demopage.Comet {
 	var all []demopage.Comet
 	for _, s := range f.balancer.Comets() {
-		comet := pageComet(&s, f.containers.displayName(&s))
+		comet := appComet(&s, f.containers.displayName(&s))
 		at := slices.IndexFunc(all, func(other demopage.Comet) bool { return other.Name == comet.Name })
 		switch {
 		case at < 0:
@@ -67,9 +67,9 @@ func (f *demoFleet) Comets() []demopage.Comet {
 // docker-compose.yml. A comet that is down for longer waits for someone to start it.
 const dockerRestartTime = 30 * time.Second
 
-// pageComet returns a comet as the page displays it. One that is down has no sessions, even if its
+// appComet returns a comet as the page displays it. One that is down has no sessions, even if its
 // clients have not noticed yet.
-func pageComet(s *balancer.CometStatus, label string) demopage.Comet {
+func appComet(s *balancer.CometStatus, label string) demopage.Comet {
 	comet := demopage.Comet{Name: s.Name, Label: label, URL: s.URL, State: s.State, Drains: len(s.Drains) > 0}
 	if s.State != balancer.Down.String() {
 		comet.Running, comet.Tag, comet.Sessions = true, s.Tag, int(s.Load)

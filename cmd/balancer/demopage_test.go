@@ -301,11 +301,11 @@ func TestDemoPageBehindAProxy(t *testing.T) {
 // A comet that is down has no clients on the page: they are without a comet, though the balancer still holds their polls.
 func TestDownCometShowsNoClients(t *testing.T) {
 	s := balancer.CometStatus{Name: "a", Tag: "aaaa", State: balancer.Healthy.String(), Load: 7}
-	if c := pageComet(&s, "comet a"); c.Tag != "aaaa" || !c.Running || c.Sessions != 7 || c.Label != "comet a" {
+	if c := appComet(&s, "comet a"); c.Tag != "aaaa" || !c.Running || c.Sessions != 7 || c.Label != "comet a" {
 		t.Errorf("healthy: %+v", c)
 	}
 	s.State = balancer.Down.String()
-	if c := pageComet(&s, "comet a"); c.Tag != "" || c.Running || c.Sessions != 0 {
+	if c := appComet(&s, "comet a"); c.Tag != "" || c.Running || c.Sessions != 0 {
 		t.Errorf("down: %+v", c)
 	}
 }
@@ -324,7 +324,7 @@ func TestWhatDockerStartsAgain(t *testing.T) {
 		{"comet-1", balancer.Down, time.Second, false},
 	} {
 		s := balancer.CometStatus{Name: c.name, State: c.state.String(), Since: time.Now().Add(-c.since)}
-		if got := pageComet(&s, "").Returns; got != c.want {
+		if got := appComet(&s, "").Returns; got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -8,36 +8,36 @@ import (
 
 // This file says which servers get application requests ("pages").
 
-// hasPages reports whether any server has pages, be it down. A comet that gossips counts only while it answers, since it
+// hasApplication reports whether any server has an application, be it down. A comet that gossips counts only while it answers, since it
 // may never have been asked.
-func (s *Snapshot) hasPages() bool {
+func (s *Snapshot) hasApplication() bool {
 	for _, c := range s.Comets {
 		hasAnswered := c.IsPaused() || (c.IsAlive() && !c.Is(lifecycle.Unknown))
-		if c.hasPages() && (!c.Gossips || hasAnswered) {
+		if c.hasApplication() && (!c.Gossips || hasAnswered) {
 			return true
 		}
 	}
 	return false
 }
 
-// AllHavePages reports whether no comet is without pages.
-func (s *Snapshot) AllHavePages() bool {
-	return !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.hasPages() })
+// AllHaveApplication reports whether no comet is without an application.
+func (s *Snapshot) AllHaveApplication() bool {
+	return !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.hasApplication() })
 }
 
-// NotePages records whether c may have pages, by its answer to a check.
-func (c *Comet) NotePages(has bool) { c.pageless.Store(!has) }
+// NoteApplication records whether c may have an application, by its answer to a check.
+func (c *Comet) NoteApplication(has bool) { c.lacksApplication.Store(!has) }
 
-// NoteEmptied records whether a drain has moved all of c's clients. Its pages then go to others too, so that it can be
+// NoteEmptied records whether a drain has moved all of c's clients. Its application requests then go to others too, so that it can be
 // stopped.
 func (c *Comet) NoteEmptied(is bool) { c.emptied.Store(is) }
 
-func (c *Comet) hasPages() bool { return !c.pageless.Load() }
+func (c *Comet) hasApplication() bool { return !c.lacksApplication.Load() }
 
-// servesPages reports whether c, which may be nil, still gets the application requests of its users.
-func (s *Snapshot) servesPages(c *Comet) bool {
+// servesApplication reports whether c, which may be nil, still gets the application requests of its users.
+func (s *Snapshot) servesApplication(c *Comet) bool {
 	switch {
-	case c == nil, !c.hasPages():
+	case c == nil, !c.hasApplication():
 		return false
 	case !c.assessment().holdsLogins, c.HasOutlastedPause(): // a pause may end between two checks
 		return s.isBestForItsUsers(c)
@@ -49,12 +49,12 @@ func (s *Snapshot) servesPages(c *Comet) bool {
 // isBestForItsUsers reports whether the users of a server that has no claim to them would be no better off elsewhere. A server that
 // nobody has tried keeps them against one that fails its checks too, or they would lose their logins to whichever was tried first.
 func (s *Snapshot) isBestForItsUsers(c *Comet) bool {
-	own := c.assessment().grades[workPage]
+	own := c.assessment().grades[workAppRequest]
 	return own != gradeBarred && !s.hasBetterAt(func(other *Comet) (rank int, weight uint64) {
 		if other != c && own == gradeUnproven && other.FailsChecks() {
 			return worstRank, 0
 		}
-		return workPage.rank(other)
+		return workAppRequest.rank(other)
 	}, c)
 }
 
@@ -65,15 +65,15 @@ func (c *Comet) keepsUsers() bool {
 
 // listedRank ranks the application servers as if no server were away.
 func (c *Comet) listedRank() (rank int, weight uint64) {
-	if !c.hasPages() {
+	if !c.hasApplication() {
 		return worstRank, 0
 	}
 	return int(c.tier.Load()), uint64(c.weight.Load())
 }
 
-// pagelessRank ranks the comets without pages for a new session.
-func (c *Comet) pagelessRank() (rank int, weight uint64) {
-	if c.hasPages() {
+// rankWithoutApplication ranks the comets without an application for a new session.
+func (c *Comet) rankWithoutApplication() (rank int, weight uint64) {
+	if c.hasApplication() {
 		return worstRank, 0
 	}
 	return workSession.rank(c)

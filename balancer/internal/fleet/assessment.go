@@ -18,8 +18,8 @@ const (
 	gradeDoubted                  // it passes them, but is on probation, or clients have seen it fail
 	gradeServing                  // it fails them, but serves users, or its Bayeux endpoint replies
 	gradeFull                     // it is healthy, but at a limit
-	gradePagesOnly                // it serves application requests, but its users would get no Bayeux session
-	gradePageErrors               // it passes its checks, but visitors get errors
+	gradeAppOnly                  // it serves application requests, but its users would get no Bayeux session
+	gradeAppErrors                // it passes its checks, but visitors get errors
 	gradeMaintenance              // it is a maintenance page, and the work is an application request
 	gradeUnproven                 // its checks get errors, and no user has shown whether it works
 	gradeErrors                   // users get errors
@@ -42,8 +42,8 @@ type work uint8
 
 const (
 	workSession    work = iota // a new Bayeux session
-	workPage                   // an application request
-	workNewBrowser             // the first page of a browser, which ties its sessions to the server too
+	workAppRequest             // an application request
+	workNewBrowser             // the first application request of a browser, which ties its sessions to the server too
 	workLogin                  // an application request that only its address leads to its login
 
 	numWorks
@@ -62,10 +62,10 @@ type assessment struct {
 	// holdsLogins says that its users stay with it even if another server has a better grade.
 	holdsLogins bool
 
-	failsChecks    bool
-	failsPages     bool
-	isUnresponsive bool // the latest check of its Bayeux endpoint got no response
-	isAvoided      bool
+	failsChecks      bool
+	failsAppRequests bool
+	isUnresponsive   bool // the latest check of its Bayeux endpoint got no response
+	isAvoided        bool
 	// failedAddress is the one address whose clients keep failing here, if hasFailedAddress is set. Whether that is their
 	// fault or the server's is not known yet, so only their new sessions go elsewhere.
 	failedAddress    uint64
@@ -105,7 +105,7 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	a.failedAddress = failures.address
 	a.hasFailedAddress = failures.isOfOneAddress && !c.cond.Avoided
 
-	sessions, pages := c.gradeByEvidence(failures.isCredible)
+	sessions, appRequests := c.gradeByEvidence(failures.isCredible)
 	isVacant := c.MustProveIdentity() && sessions == gradeSilent // whatever responds next may be a stranger
 	at := availability{
 		isInService: c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect,
@@ -122,69 +122,69 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 		a.ifUp = sessions
 	}
 	a.letsUsersIn = a.grades[workSession].works() && c.SpeaksBayeux() && !failures.isCredible
-	if c.hasPages() {
-		c.assessApplication(&a, at, sessions, pages)
+	if c.hasApplication() {
+		c.assessApplication(&a, at, sessions, appRequests)
 	}
 	return a
 }
 
-// assessApplication fills in what an assessment says about application requests. sessions and pages are those of gradeByEvidence.
-func (c *Comet) assessApplication(a *assessment, at availability, sessions, pages grade) {
+// assessApplication fills in what an assessment says about application requests. sessions and appRequests are those of gradeByEvidence.
+func (c *Comet) assessApplication(a *assessment, at availability, sessions, appRequests grade) {
 	// While its endpoint replies, one user's error is enough to send new visitors elsewhere, but moves no login and no session.
-	mayServePages := pages.works() || (pages == gradeErrors && c.health.Endpoint.ShowsApplication())
+	mayServeApplication := appRequests.works() || (appRequests == gradeErrors && c.health.Endpoint.ShowsApplication())
 	// A server that is back from being down has lost its users, and must show that it works before it keeps any again.
-	isUnprovenReturn := c.recovering && !mayServePages && pages != gradeSilent
+	isUnprovenReturn := c.recovering && !mayServeApplication && appRequests != gradeSilent
 	a.holdsLogins = c.cond.Base.Lives() && !c.isMaintenancePage() && !c.HasOutlastedPause() && !isUnprovenReturn
-	a.failsPages = pages == gradeErrors || c.keepsFailingPages()
-	a.servesApplication = at.isInService && !at.isWithdrawn && mayServePages && !c.keepsFailingPages()
+	a.failsAppRequests = appRequests == gradeErrors || c.keepsFailingAppRequests()
+	a.servesApplication = at.isInService && !at.isWithdrawn && mayServeApplication && !c.keepsFailingAppRequests()
 	switch {
 	case at.isInService && at.isWithdrawn:
-		pages = gradeWithdrawn
+		appRequests = gradeWithdrawn
 	case at.isInService && c.Weight() == 0:
-		pages = gradeUnweighted
+		appRequests = gradeUnweighted
 	case at.isInService:
-	case at.mayBeLastResort && pages.works() && c.Weight() > 0:
-		pages = gradePagesOnly
+	case at.mayBeLastResort && appRequests.works() && c.Weight() > 0:
+		appRequests = gradeAppOnly
 	case at.mayBeLastResort:
-		pages = gradeDown
+		appRequests = gradeDown
 	default:
 		return
 	}
-	a.grades[workPage] = pages
-	a.grades[workNewBrowser] = pages
-	a.grades[workLogin] = pages
+	a.grades[workAppRequest] = appRequests
+	a.grades[workNewBrowser] = appRequests
+	a.grades[workLogin] = appRequests
 	if sessions == gradeErrors {
-		a.grades[workNewBrowser] = max(pages, gradePagesOnly)
+		a.grades[workNewBrowser] = max(appRequests, gradeAppOnly)
 	}
-	if a.failsPages {
-		a.grades[workNewBrowser] = max(pages, gradePageErrors)
+	if a.failsAppRequests {
+		a.grades[workNewBrowser] = max(appRequests, gradeAppErrors)
 	}
-	if a.holdsLogins && pages < gradeUnweighted {
+	if a.holdsLogins && appRequests < gradeUnweighted {
 		a.grades[workLogin] = gradeHealthy
 	}
 }
 
 // gradeByEvidence grades a server by its checks and its traffic alone, whether or not it is in service.
-func (c *Comet) gradeByEvidence(keepsFailingClients bool) (sessions, pages grade) {
+func (c *Comet) gradeByEvidence(keepsFailingClients bool) (sessions, appRequests grade) {
 	switch {
 	case c.health.Symptom != healthcheck.NoSymptom:
-		sessions, pages = c.gradeByTraffic(keepsFailingClients)
+		sessions, appRequests = c.gradeByTraffic(keepsFailingClients)
 	case c.cond.Base != lifecycle.Healthy:
-		sessions, pages = gradeDoubted, gradeDoubted
+		sessions, appRequests = gradeDoubted, gradeDoubted
 	case c.cond.Full:
-		sessions, pages = gradeFull, gradeFull
+		sessions, appRequests = gradeFull, gradeFull
 	}
 	if c.cond.Avoided {
 		sessions = max(sessions, gradeErrors)
 	}
 	if c.isMaintenancePage() {
-		return gradeNoBayeux, max(pages, gradeMaintenance)
+		return gradeNoBayeux, max(appRequests, gradeMaintenance)
 	}
-	return sessions, pages
+	return sessions, appRequests
 }
 
 // gradeByTraffic grades a server that fails its checks. What users have experienced outweighs what the checks show.
-func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, pages grade) {
+func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, appRequests grade) {
 	endpoint := c.health.Endpoint
 	byChecks := gradeUnproven
 	if endpoint.ShowsApplication() {
@@ -203,17 +203,17 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, pages grade)
 	if keepsFailingClients {
 		sessions = max(sessions, gradeErrors)
 	}
-	switch application := &c.traffic[KindPage]; {
-	case application.isServed() && !c.keepsFailingPages():
-		pages = gradeServing
+	switch application := &c.traffic[KindAppRequest]; {
+	case application.isServed() && !c.keepsFailingAppRequests():
+		appRequests = gradeServing
 	case endpoint.LacksResponse() && c.health.Symptom.LacksResponse():
-		pages = gradeSilent
+		appRequests = gradeSilent
 	case application.hasFailed():
-		pages = gradeErrors
+		appRequests = gradeErrors
 	default:
-		pages = byChecks
+		appRequests = byChecks
 	}
-	return sessions, pages
+	return sessions, appRequests
 }
 
 // isUnfit reports whether the latest check has shown that the server must get no new session, not even as a last resort.

@@ -17,10 +17,10 @@ func (b *testFleet) serveFor(addr string, k Kind, d time.Duration) {
 	}
 }
 
-func (b *testFleet) wantPagesAt(want string) {
+func (b *testFleet) wantAppRequestsAt(want string) {
 	b.t.Helper()
 	for i := range 20 {
-		if got := b.fleet.Route(&RoutingKeys{Kind: KindPage, Browser: true, Navigates: true, IP: testIP(i)}).Comet; got == nil || got.Addr != want {
+		if got := b.fleet.Route(&RoutingKeys{Kind: KindAppRequest, Browser: true, Navigates: true, IP: testIP(i)}).Comet; got == nil || got.Addr != want {
 			b.t.Fatalf("a new browser goes to %+v, want %s", got, want)
 		}
 	}
@@ -37,8 +37,8 @@ func TestTrafficOutweighsChecksForEachKindOfWork(t *testing.T) {
 			b.after(4 * time.Second)
 			b.serveFor("c0:80", KindBayeux, 5*time.Second)
 			b.wantNewSessionsAt("c0:80")
-			b.serveFor("c1:80", KindPage, 5*time.Second)
-			b.wantPagesAt("c1:80")
+			b.serveFor("c1:80", KindAppRequest, 5*time.Second)
+			b.wantAppRequestsAt("c1:80")
 			b.wantNewSessionsAt("c0:80")
 		})
 	}
@@ -70,7 +70,7 @@ func TestLastResortLeavesOutAServerThatIsWorse(t *testing.T) {
 		b.after(time.Minute)
 		b.want("c0:80", lifecycle.Down)
 		b.wantNewSessionsAt("c1:80")
-		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c1:80")
 	})
 }
 
@@ -123,7 +123,7 @@ func TestServerOnProbationPrecedesAMaintenancePage(t *testing.T) {
 		b.fails("sorry:80", errMaintenancePage)
 		b.setList("http://c0", "http://sorry backup")
 		b.putOnProbation("c0:80")
-		b.wantPagesAt("c0:80")
+		b.wantAppRequestsAt("c0:80")
 		b.wantNewSessionsAt("c0:80")
 	})
 }

@@ -44,7 +44,7 @@ type Comet struct {
 	wake               chan struct{}              // buffer 1: check now
 	isFull             atomic.Bool                // mirrors cond.Full
 	offersAPI          atomic.Bool                // it takes requests for the HTTP API
-	pageless           atomic.Bool                // it has said that it serves no pages
+	lacksApplication   atomic.Bool                // it has said that it serves no application
 	keepsClients       atomic.Bool                // it drains, but nobody is to be moved
 	isLeaving          atomic.Bool                // it is shutting down or has left the list, so its drain cannot wait
 	emptied            atomic.Bool                // see NoteEmptied
@@ -60,8 +60,8 @@ type Comet struct {
 	hasLoginFilter     atomic.Bool                // see NoteLoginFilter
 	handshakeSentAt    atomic.Int64               // when it was last sent a handshake, in Unix nanoseconds
 	heardAt            atomic.Int64               // see NoteResponse; likewise
-	pagesFailedAt      atomic.Int64               // see ReportPage; likewise
-	pageFailures       faultReports               // since it last served a page
+	appFailedAt        atomic.Int64               // see ReportAppRequest; likewise
+	appFailures        faultReports               // since it last served an application request
 	faults             faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.

@@ -263,7 +263,7 @@ func (f *Fleet) findPredecessor(c *Comet) *Comet {
 // disturbing its clients. The caller holds mu.
 func (f *Fleet) inheritState(c, old *Comet) {
 	c.Load = old.Load
-	c.pageless.Store(old.pageless.Load())
+	c.lacksApplication.Store(old.lacksApplication.Load())
 	c.slowStartAt.Store(old.slowStartAt.Load())
 	if !old.Gossips || old.cond.Base == lifecycle.Healthy {
 		c.cond.Base, c.cond.Full = old.cond.Base, old.cond.Full

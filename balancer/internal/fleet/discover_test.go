@@ -588,9 +588,9 @@ func TestNamesInTheListMoveNobody(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		a := b.comet("a:80")
-		home := make([]*Comet, 50)
-		for i := range home {
-			home[i] = b.fleet.Route(&RoutingKeys{IP: testIP(i)}).Comet
+		loginServer := make([]*Comet, 50)
+		for i := range loginServer {
+			loginServer[i] = b.fleet.Route(&RoutingKeys{IP: testIP(i)}).Comet
 		}
 		for _, entry := range []string{"http://a name=java-1", "http://a name=java-2", "http://a"} {
 			b.setList(entry, "http://b")
@@ -601,8 +601,8 @@ func TestNamesInTheListMoveNobody(t *testing.T) {
 			if got := b.comet("a:80"); got != a || a.NameTag != sticky.NameTag("http://a:80") {
 				t.Errorf("%s: another comet", entry)
 			}
-			for i := range home {
-				if b.fleet.Route(&RoutingKeys{IP: testIP(i)}).Comet != home[i] {
+			for i := range loginServer {
+				if b.fleet.Route(&RoutingKeys{IP: testIP(i)}).Comet != loginServer[i] {
 					t.Fatalf("%s: a client has moved", entry)
 				}
 			}

@@ -94,7 +94,7 @@ func TestAvoidedServersAreLimited(t *testing.T) {
 	})
 }
 
-func TestAvoidedServerKeepsSessionsAndPinnedLogins(t *testing.T) {
+func TestAvoidedServerKeepsSessionsAndBoundLogins(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b := startSettled(t, hosts(2))
@@ -102,12 +102,12 @@ func TestAvoidedServerKeepsSessionsAndPinnedLogins(t *testing.T) {
 		cookie := sticky.NewCookie(sick.NameTag)
 		for keys, stays := range map[RoutingKeys]bool{
 			{Cookie: cookie}: true,
-			{Handshake: true, Login: Login{Pin: cookie, HasCookies: true}}:    true,
-			{Kind: KindPage, Login: Login{Pin: cookie, HasCookies: true}}:     true,
-			{Handshake: true, Cookie: cookie}:                                 false,
-			{Handshake: true, Cookie: cookie, Login: Login{HasCookies: true}}: false,
-			{Handshake: true, Login: Login{HasCookies: true}}:                 false,
-			{Kind: KindPage, Browser: true, Navigates: true}:                  false,
+			{Handshake: true, Login: Login{Affinity: cookie, HasCookies: true}}:      true,
+			{Kind: KindAppRequest, Login: Login{Affinity: cookie, HasCookies: true}}: true,
+			{Handshake: true, Cookie: cookie}:                                        false,
+			{Handshake: true, Cookie: cookie, Login: Login{HasCookies: true}}:        false,
+			{Handshake: true, Login: Login{HasCookies: true}}:                        false,
+			{Kind: KindAppRequest, Browser: true, Navigates: true}:                   false,
 		} {
 			for i := range 10 {
 				keys.IP = testIP(i)

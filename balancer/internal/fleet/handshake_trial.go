@@ -3,8 +3,9 @@ package fleet
 import (
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
 // Checks cannot show that an avoided server works again, because they have no login. So now and then it gets one real
@@ -45,7 +46,7 @@ func (t *trialSchedule) noteResult(p *pastHandshake) {
 	}
 }
 
-// isAbandoned reports whether no suitable client has come for a trial, as when all browsers are pinned by their first
+// isAbandoned reports whether no suitable client has come for a trial, as when all browsers are bound by their first
 // page. The server then returns untried, or it would stay out for ever.
 func (t *trialSchedule) isAbandoned() bool {
 	return time.Since(t.last) >= maxTrialPause+minTrialPause && !t.isUnderWay()
@@ -86,7 +87,7 @@ func (f *Fleet) steerToTrial(r *RoutingKeys, d Decision, s *Snapshot) Decision {
 	for _, c := range s.Comets {
 		if c.IsAvoided() && f.suitsTrial(r, d, c) && f.claimTrial(c, r, d.Comet) {
 			d = f.Steer(r, d, c)
-			d.Pin, d.IsTrial = "", true
+			d.Affinity, d.IsTrial = "", true
 			break
 		}
 	}
@@ -96,8 +97,8 @@ func (f *Fleet) steerToTrial(r *RoutingKeys, d Decision, s *Snapshot) Decision {
 // suitsTrial reports whether the session could have been placed at c, so that its client will find it there.
 func (f *Fleet) suitsTrial(r *RoutingKeys, d Decision, c *Comet) bool {
 	isOtherwiseWell := c.GetsSessions() && !c.IsUnresponsive() && c.tier.Load() <= d.Comet.tier.Load()
-	isNewBrowser := r.Cookie == "" && r.Pin == "" && r.Route == "" && r.ClientID == ""
-	switch mayHaveLogin := r.HasCookies && c.hasPages() && !c.Gossips; {
+	isNewBrowser := r.Cookie == "" && r.Affinity == "" && r.Route == "" && r.ClientID == ""
+	switch mayHaveLogin := r.HasCookies && c.hasApplication() && !c.Gossips; {
 	case !isOtherwiseWell, !isNewBrowser, r.Rehandshake:
 		return false
 	case d.Reason == ReasonPlacedLoad && !mayHaveLogin:

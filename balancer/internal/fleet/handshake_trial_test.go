@@ -28,7 +28,7 @@ func TestTrialTakesNoBrowserFromAnotherServer(t *testing.T) {
 		b.after(minTrialPause)
 		well := b.comet("c1:80")
 		for _, keys := range []RoutingKeys{
-			{Handshake: true, Login: pinnedTo(well)},
+			{Handshake: true, Login: boundTo(well)},
 			{Handshake: true, Login: Login{Route: "well", HasCookies: true}},
 			{Handshake: true, Cookie: sticky.NewCookie(well.NameTag)},
 			{Upgrade: true, Movable: true, Rehandshake: true},

@@ -13,7 +13,7 @@ import (
 // wantNoRequestsAt checks that no kind of request leads to a comet, not even for want of another.
 func (b *testFleet) wantNoRequestsAt(c *Comet) {
 	b.t.Helper()
-	for _, keys := range []RoutingKeys{{Handshake: true}, {Upgrade: true}, {Kind: KindPage}, {Kind: KindPage, Login: pinnedTo(c)}, {API: true}} {
+	for _, keys := range []RoutingKeys{{Handshake: true}, {Upgrade: true}, {Kind: KindAppRequest}, {Kind: KindAppRequest, Login: boundTo(c)}, {API: true}} {
 		if b.fleet.Route(&keys).Comet == c {
 			b.t.Errorf("%+v goes to %s, which is %s", keys, c.Name, c.State())
 		}

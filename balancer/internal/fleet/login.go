@@ -8,75 +8,75 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// An application server may keep a user's login in its memory. So a browser uses only one application server, its home:
+// An application server may keep a user's login in its memory. So a browser uses only one application server, its login server:
 //
-//  1. Its cookies name the home (findLoginServer). A browser without cookies is given one (placeBrowser).
-//  2. Application requests go to the home, and wait for it while it is paused (routePage).
-//  3. New Bayeux sessions go to the home, or to a comet that serves no application (keepWithLogin).
-//  4. While the home is unavailable, one other server stands in. It becomes the home only when it sets a cookie, which may
-//     be a new login, and never during a pause (addPin).
-//  5. A home that is avoided keeps its application requests. If it is only a guess, new sessions go to a stand-in
+//  1. Its cookies name the login server (findLoginServer). A browser without cookies is given one (placeBrowser).
+//  2. Application requests go to the login server, and wait for it while it is paused (routeAppRequest).
+//  3. New Bayeux sessions go to the login server, or to a comet that serves no application (keepWithLogin).
+//  4. While the login server is unavailable, one other server stands in. It becomes the login server only when it sets a cookie, which may
+//     be a new login, and never during a pause (addAffinity).
+//  5. A login server that is avoided keeps its application requests. If it is only a guess, new sessions go to a stand-in
 //     (standInForSessions).
 
 // Login is what a request tells of the server that has its user's login.
 type Login struct {
-	Pin        string // value of the affinity cookie, see pinValue
+	Affinity   string // value of the affinity cookie, see affinityValue
 	Route      string // value of another proxy's cookie: a server's name, or anything that ends in .NAME
 	HasCookies bool   // there is a cookie other than the browser cookie, so there may be a login
 }
 
-// home is where a browser's requests go for the sake of its login.
-type home struct {
-	server  *Comet // nil if nothing leads to one
-	reason  Reason // for an application request
-	pinned  bool   // the affinity cookie names the server
-	standIn bool   // the server takes the place of one that is unavailable, and may return with the login
-	paused  *Comet // that other server, if it is only paused
-	shunned *Comet // that other server, if it is only avoided, and the request is for the Bayeux endpoint
-	routed  *Comet // the server that the route cookie names, or nil
+// loginServer is where a browser's requests go for the sake of its login.
+type loginServer struct {
+	server       *Comet // nil if nothing leads to one
+	reason       Reason // for an application request
+	isByAffinity bool   // the affinity cookie names the server
+	standIn      bool   // the server takes the place of one that is unavailable, and may return with the login
+	paused       *Comet // that other server, if it is only paused
+	shunned      *Comet // that other server, if it is only avoided, and the request is for the Bayeux endpoint
+	routed       *Comet // the server that the route cookie names, or nil
 }
 
 // namedServers are the servers that a request's cookies name. Each may be nil.
 type namedServers struct {
-	byPin, byRoute, byBrowserCookie *Comet
+	byAffinity, byRoute, byBrowserCookie *Comet
 
-	hasPin bool   // there is a pin in force, although its server may be unknown
-	random string // the part of the pin or the browser cookie that identifies the browser
+	hasAffinity bool   // there is an affinity cookie in force, although its server may be unknown
+	random      string // the part of the affinity cookie or the browser cookie that identifies the browser
 }
 
 func serversNamedBy(r *RoutingKeys, s *Snapshot) namedServers {
-	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
+	affinityTag, affinityRandom, hasAffinity := sticky.SplitCookie(r.Affinity)
 	browserTag, browserRandom, _ := sticky.SplitCookie(r.Cookie)
 	n := namedServers{
-		byPin: s.byNameTag[pinTag], byRoute: s.findByRouteCookie(r.Route), hasPin: hasPin, random: cmp.Or(pinRandom, browserRandom),
+		byAffinity: s.byNameTag[affinityTag], byRoute: s.findByRouteCookie(r.Route), hasAffinity: hasAffinity, random: cmp.Or(affinityRandom, browserRandom),
 	}
-	if c := s.byNameTag[browserTag]; c != nil && c.hasPages() {
+	if c := s.byNameTag[browserTag]; c != nil && c.hasApplication() {
 		n.byBrowserCookie = c
 	}
-	// The other proxy has placed the browser anew since it was pinned, so the pin is out of date.
-	if n.byRoute != n.byPin && s.servesPages(n.byRoute) && !strings.HasPrefix(pinRandom, string(n.byRoute.NameTag)) {
-		n.byPin, n.hasPin = nil, false
+	// The other proxy has placed the browser anew since it was bound, so the affinity cookie is out of date.
+	if n.byRoute != n.byAffinity && s.servesApplication(n.byRoute) && !strings.HasPrefix(affinityRandom, string(n.byRoute.NameTag)) {
+		n.byAffinity, n.hasAffinity = nil, false
 	}
 	return n
 }
 
-// findLoginServer takes the first of these that leads to an application server: the pin, the route cookie, the browser
-// cookie, the client's address. A login that has no pin is most likely where the last two lead.
-func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+// findLoginServer takes the first of these that leads to an application server: the affinity cookie, the route cookie, the browser
+// cookie, the client's address. A login that has no affinity cookie is most likely where the last two lead.
+func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) loginServer {
 	if !o.keys.Cookie {
-		return home{}
+		return loginServer{}
 	}
 	named := serversNamedBy(r, s)
-	h := home{reason: ReasonPageCookie, routed: named.byRoute, standIn: named.hasPin || named.byRoute != nil}
-	usual := cmp.Or(named.byPin, named.byRoute, named.byBrowserCookie) // the home if all servers were well
+	h := loginServer{reason: ReasonPageCookie, routed: named.byRoute, standIn: named.hasAffinity || named.byRoute != nil}
+	usual := cmp.Or(named.byAffinity, named.byRoute, named.byBrowserCookie) // the login server if all servers were well
 	switch {
-	case s.servesPages(named.byPin):
-		h.server, h.pinned, h.standIn = named.byPin, true, false
-	case s.servesPages(named.byRoute):
-		h.server, h.standIn = named.byRoute, named.hasPin
-	case s.keepsUnpinnedBrowsers(named.byBrowserCookie) && (r.HasCookies || !o.shuns(named.byBrowserCookie)):
+	case s.servesApplication(named.byAffinity):
+		h.server, h.isByAffinity, h.standIn = named.byAffinity, true, false
+	case s.servesApplication(named.byRoute):
+		h.server, h.standIn = named.byRoute, named.hasAffinity
+	case s.keepsBrowsersWithoutAffinity(named.byBrowserCookie) && (r.HasCookies || !o.shuns(named.byBrowserCookie)):
 		h.server = named.byBrowserCookie
-	case named.hasPin, named.byBrowserCookie != nil: // all tabs and balancers choose the same stand-in
+	case named.hasAffinity, named.byBrowserCookie != nil: // all tabs and balancers choose the same stand-in
 		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(named.random), o.newBrowserRank)
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
@@ -85,40 +85,42 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		h.server, h.reason = chooseByHashAmong(s.Comets, key, workLogin.rank), ReasonPageIP
 		h.standIn = h.standIn || h.server != usual
 	}
-	if r.HasCookies && usual != nil && usual.hasPages() && usual.IsPaused() {
+	if r.HasCookies && usual != nil && usual.hasApplication() && usual.IsPaused() {
 		h.paused = usual
 	}
 	return h
 }
 
-// keepsUnpinnedBrowsers reports whether the browser cookie alone makes c, which may be nil, a browser's home. It does not
+// keepsBrowsersWithoutAffinity reports whether the browser cookie alone makes c, which may be nil, a browser's login server. It does not
 // hold anybody at a backup that is no longer needed.
-func (s *Snapshot) keepsUnpinnedBrowsers(c *Comet) bool {
-	return s.servesPages(c) && !(c.Backup() && s.hasBetterAt(workPage.rank, c))
+func (s *Snapshot) keepsBrowsersWithoutAffinity(c *Comet) bool {
+	return s.servesApplication(c) && !(c.Backup() && s.hasBetterAt(workAppRequest.rank, c))
 }
 
 // findSessionLoginServer is findLoginServer for the Bayeux endpoint, where a mere guess does not always bind a session.
-func findSessionLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+func findSessionLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) loginServer {
 	if !r.HasCookies {
-		return home{}
+		return loginServer{}
 	}
 	switch h := findLoginServer(r, s, o); {
 	case h.server == nil, !h.server.IsAlive():
-	case h.server.Gossips && !h.pinned: // Halley's comets take a user's session wherever the application's pages came from
+	case h.server.Gossips && !h.isByAffinity: // Halley's comets take a user's session wherever the application's pages came from
 	case h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad:
 	case o.shuns(h.server):
 		return h.standInForSessions(r, s, o)
 	default:
 		return h
 	}
-	return home{}
+	return loginServer{}
 }
 
-func (h home) isNamed() bool { return h.pinned || (h.routed != nil && h.server == h.routed) }
+func (h loginServer) isNamed() bool {
+	return h.isByAffinity || (h.routed != nil && h.server == h.routed)
+}
 
-// standInForSessions replaces a home that is avoided. A browser that is known to have its login there stays, since no other server
+// standInForSessions replaces a login server that is avoided. A browser that is known to have its login there stays, since no other server
 // would let it in, unless its session has moved already.
-func (h home) standInForSessions(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+func (h loginServer) standInForSessions(r *RoutingKeys, s *Snapshot, o *routeOptions) loginServer {
 	tag, random, hasBrowserCookie := sticky.SplitCookie(r.Cookie)
 	standIn := s.byNameTag[tag]
 	switch {
@@ -137,8 +139,8 @@ func (h home) standInForSessions(r *RoutingKeys, s *Snapshot, o *routeOptions) h
 	return h
 }
 
-// routePage routes an application request.
-func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
+// routeAppRequest routes an application request.
+func routeAppRequest(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	h := findLoginServer(r, s, o)
 	if h.paused != nil {
 		return Decision{Paused: h.paused, Reason: ReasonPagePaused}
@@ -151,17 +153,17 @@ func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	if h.server == nil || isClosedToNewUsers {
 		return Decision{Reason: ReasonPageNoComet}
 	}
-	return h.addPin(r, Decision{Comet: h.server, Reason: h.reason, isNewBrowser: isNewBrowser}, o)
+	return h.addAffinity(r, Decision{Comet: h.server, Reason: h.reason, isNewBrowser: isNewBrowser}, o)
 }
 
 // keepWithLogin corrects the decision for a request at the Bayeux endpoint that no session key has routed, so that it
-// does not reach an application server other than its home.
+// does not reach an application server other than its login server.
 func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
 	switch h := findSessionLoginServer(r, s, o); {
 	case h.server == nil:
 		return d
 	case r.beginsSession():
-		return h.addPin(r, h.placeNewSession(r, d, s, o), o)
+		return h.addAffinity(r, h.placeNewSession(r, d, s, o), o)
 	case h.reason == ReasonPageIP:
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonIP, ReasonPageIP)}
 	case o.movesSessionsFrom(h.server, s):
@@ -172,16 +174,16 @@ func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Dec
 }
 
 // placeNewSession corrects d, which was made without regard to logins. Comets that serve no application keep their share of
-// new sessions, and take those of a home that drains. Only if there is no such comet do these go to another server.
-func (h home) placeNewSession(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
-	needsNoLogin := d.Comet != nil && !d.Comet.hasPages()
+// new sessions, and take those of a login server that drains. Only if there is no such comet do these go to another server.
+func (h loginServer) placeNewSession(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
+	needsNoLogin := d.Comet != nil && !d.Comet.hasApplication()
 	if needsNoLogin || d.Comet == h.server {
 		return d
 	}
 	if h.server.keepsUsers() {
 		return r.redirectForLogin(d, h.server, o)
 	}
-	if c := pickLessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
+	if c := pickLessLoadedAmong(s.Comets, o, (*Comet).rankWithoutApplication); c != nil {
 		return r.redirectForLogin(d, c, o)
 	}
 	return d
@@ -200,47 +202,47 @@ func (r *RoutingKeys) redirectForLogin(d Decision, c *Comet, o *routeOptions) De
 	return d
 }
 
-// addPin lets the response name the home in the affinity cookie.
-func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
+// addAffinity lets the response name the login server in the affinity cookie.
+func (h loginServer) addAffinity(r *RoutingKeys, d Decision, o *routeOptions) Decision {
 	// A backup may be a maintenance page, which its visitors must be able to leave. So must those of a server that fails sessions.
-	pinsOnlyOnLogin := h.pinned || h.standIn || h.server.Backup() || o.shuns(h.server)
-	isUnnamed := r.Pin == "" && h.routed == nil // a new browser cookie would make a stand-in the home
+	bindsOnlyOnLogin := h.isByAffinity || h.standIn || h.server.Backup() || o.shuns(h.server)
+	isUnnamed := r.Affinity == "" && h.routed == nil // a new browser cookie would make a stand-in the login server
 	switch {
 	case !o.keys.Cookie:
 	case h.paused != nil:
 		if isUnnamed {
-			d.Pin = o.newCookie(h.paused.NameTag)
+			d.Affinity = o.newCookie(h.paused.NameTag)
 		}
 	case h.shunned != nil:
 		if isUnnamed && d.SetCookie != "" {
-			d.Pin = o.newCookie(h.shunned.NameTag)
+			d.Affinity = o.newCookie(h.shunned.NameTag)
 		}
-	case !pinsOnlyOnLogin:
-		d.Pin = h.pinValue(r, o)
+	case !bindsOnlyOnLogin:
+		d.Affinity = h.affinityValue(r, o)
 	case d.Comet == h.server:
-		d.Pin, d.PinOnLogin = h.pinValue(r, o), true
+		d.Affinity, d.AffinityOnLogin = h.affinityValue(r, o), true
 	}
 	return d
 }
 
-// pinValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
+// affinityValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
 // names, if any, so that a change of that cookie shows.
-func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
-	if h.pinned {
-		return r.Pin
+func (h loginServer) affinityValue(r *RoutingKeys, o *routeOptions) string {
+	if h.isByAffinity {
+		return r.Affinity
 	}
-	pin := o.newCookie(h.server.NameTag)
+	affinity := o.newCookie(h.server.NameTag)
 	if h.routed != nil {
-		pin = sticky.Repin(h.server.NameTag, string(h.routed.NameTag)+pin[2*sticky.TagLen:])
+		affinity = sticky.Repin(h.server.NameTag, string(h.routed.NameTag)+affinity[2*sticky.TagLen:])
 	}
-	return pin
+	return affinity
 }
 
-// MissingPin returns the affinity cookie that a browser needs before its browser cookie changes, or "".
-func (f *Fleet) MissingPin(r *RoutingKeys) string {
+// MissingAffinity returns the affinity cookie that a browser needs before its browser cookie changes, or "".
+func (f *Fleet) MissingAffinity(r *RoutingKeys) string {
 	o := f.currentRouteOptions()
 	if h := findSessionLoginServer(r, f.Snapshot(), &o); h.server != nil {
-		return h.addPin(r, Decision{}, &o).Pin
+		return h.addAffinity(r, Decision{}, &o).Affinity
 	}
 	return ""
 }

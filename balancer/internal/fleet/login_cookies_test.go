@@ -19,7 +19,7 @@ func TestServerSeesOnlyTheBrowserCookieThatWasRouted(t *testing.T) {
 		"a poll found by its cookie":   {ClientID: "old"},
 		"a handshake":                  {Handshake: true},
 		"an upgrade":                   {Upgrade: true},
-		"a page":                       {Kind: KindPage},
+		"a page":                       {Kind: KindAppRequest},
 	} {
 		r.Cookie = cookie
 		r.SeveralCookies = true
@@ -29,7 +29,7 @@ func TestServerSeesOnlyTheBrowserCookieThatWasRouted(t *testing.T) {
 	}
 }
 
-func TestOnlyTheHomeMayReplaceTheCookiesOfALogin(t *testing.T) {
+func TestOnlyTheLoginServerMayReplaceTheCookiesOfALogin(t *testing.T) {
 	t.Parallel()
 	pause := func(c *Comet) {
 		c.setState(lifecycle.Down)
@@ -37,28 +37,28 @@ func TestOnlyTheHomeMayReplaceTheCookiesOfALogin(t *testing.T) {
 		c.silentSince.Store(new(time.Now()))
 	}
 	for name, c := range map[string]struct {
-		change        func(home *Comet)
-		wantElsewhere bool // for another server than the home
+		change        func(loginServer *Comet)
+		wantElsewhere bool // for another server than the login server
 	}{
 		"healthy":         {func(*Comet) {}, true},
 		"paused":          {pause, true},
-		"after its pause": {func(home *Comet) { pause(home); time.Sleep(MaxPause) }, false},
-		"down":            {func(home *Comet) { home.setState(lifecycle.Down) }, false},
+		"after its pause": {func(loginServer *Comet) { pause(loginServer); time.Sleep(MaxPause) }, false},
+		"down":            {func(loginServer *Comet) { loginServer.setState(lifecycle.Down) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				cs := listedOnly(2)
-				home, other := cs[0], cs[1]
-				c.change(home)
+				loginServer, other := cs[0], cs[1]
+				c.change(loginServer)
 				f := newBench(t, nil).fleet
 				f.snap.Store(testSnapshot(cs...))
-				r := &RoutingKeys{Handshake: true, Login: pinnedTo(home)}
+				r := &RoutingKeys{Handshake: true, Login: boundTo(loginServer)}
 
 				if got := f.HasLoginElsewhere(r, other); got != c.wantElsewhere {
 					t.Errorf("for the other server: got %t, want %t", got, c.wantElsewhere)
 				}
-				if f.HasLoginElsewhere(r, home) {
+				if f.HasLoginElsewhere(r, loginServer) {
 					t.Error("for the home: got true, want false")
 				}
 			})

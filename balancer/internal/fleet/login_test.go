@@ -8,12 +8,12 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-func pinnedTo(c *Comet) Login { return Login{Pin: sticky.NewCookie(c.NameTag), HasCookies: true} }
+func boundTo(c *Comet) Login { return Login{Affinity: sticky.NewCookie(c.NameTag), HasCookies: true} }
 
-func withoutPages(n int) []*Comet {
+func withoutApplication(n int) []*Comet {
 	cs := gossiping(n)
 	for _, c := range cs {
-		c.NotePages(false)
+		c.NoteApplication(false)
 		c.setState(c.State())
 	}
 	return cs
@@ -21,8 +21,8 @@ func withoutPages(n int) []*Comet {
 
 // requestsOfAUser are those that need the login.
 var requestsOfAUser = map[string]RoutingKeys{
-	"page":                   {Kind: KindPage, Browser: true},
-	"script's request":       {Kind: KindPage},
+	"page":                   {Kind: KindAppRequest, Browser: true},
+	"script's request":       {Kind: KindAppRequest},
 	"handshake":              {Handshake: true},
 	"upgrade":                {Upgrade: true, Movable: true},
 	"WebSocket that moves":   {Upgrade: true, Movable: true, Rehandshake: true},
@@ -54,9 +54,9 @@ func TestLoginHolds(t *testing.T) {
 		cs[0].label, cs[1].label = "eu.java-1", "java-1"
 		change(cs[0])
 		for by, login := range map[string]Login{
-			"pin":                 pinnedTo(cs[0]),
-			"pin before route":    {Pin: string(cs[0].NameTag+cs[1].NameTag) + "0123456789", Route: "java-1", HasCookies: true},
-			"route that is newer": {Pin: pinnedTo(cs[1]).Pin, Route: "eu.java-1", HasCookies: true},
+			"pin":                 boundTo(cs[0]),
+			"pin before route":    {Affinity: string(cs[0].NameTag+cs[1].NameTag) + "0123456789", Route: "java-1", HasCookies: true},
+			"route that is newer": {Affinity: boundTo(cs[1]).Affinity, Route: "eu.java-1", HasCookies: true},
 			"name":                {Route: "eu.java-1", HasCookies: true},
 			"suffix":              {Route: strings.Repeat("a.", 2000) + "eu.java-1", HasCookies: true},
 		} {
@@ -71,14 +71,14 @@ func TestLoginHolds(t *testing.T) {
 }
 
 // Earlier releases sent pages by the browser cookie, or else by address.
-func TestLoginWithoutAPin(t *testing.T) {
+func TestLoginWithoutAffinity(t *testing.T) {
 	cs := listedOnly(4)
 	for i := range 50 {
 		was := chooseByHash(cs, testKey(i))
 		was.setState(lifecycle.Suspect)
 		for kind, r := range requestsOfAUser {
 			r.IP, r.HasCookies = testIP(i), true
-			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || (r.ClientID == "" && (d.PinOnLogin || !strings.HasPrefix(d.Pin, string(was.NameTag)))) {
+			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || (r.ClientID == "" && (d.AffinityOnLogin || !strings.HasPrefix(d.Affinity, string(was.NameTag)))) {
 				t.Errorf("%s by address: %+v", kind, d)
 			}
 			r.Cookie = sticky.NewCookie(cs[0].NameTag)
@@ -91,15 +91,15 @@ func TestLoginWithoutAPin(t *testing.T) {
 }
 
 func TestCometsWithoutPages(t *testing.T) {
-	cs := append(listedOnly(2), withoutPages(1)...)
-	home, other, comet := cs[0], cs[1], cs[2]
-	for _, r := range []RoutingKeys{{}, {Browser: true}, {Cookie: sticky.NewCookie(comet.NameTag)}, {Login: pinnedTo(comet)}} {
-		r.Kind = KindPage
-		if got := destinations(r, cs...); got[home]+got[other] != 100 {
+	cs := append(listedOnly(2), withoutApplication(1)...)
+	loginServer, other, comet := cs[0], cs[1], cs[2]
+	for _, r := range []RoutingKeys{{}, {Browser: true}, {Cookie: sticky.NewCookie(comet.NameTag)}, {Login: boundTo(comet)}} {
+		r.Kind = KindAppRequest
+		if got := destinations(r, cs...); got[loginServer]+got[other] != 100 {
 			t.Errorf("%+v: %d pages went to the comet", r, got[comet])
 		}
 	}
-	handshake, page := RoutingKeys{Handshake: true, Login: pinnedTo(home)}, RoutingKeys{Kind: KindPage, Login: pinnedTo(home)}
+	handshake, page := RoutingKeys{Handshake: true, Login: boundTo(loginServer)}, RoutingKeys{Kind: KindAppRequest, Login: boundTo(loginServer)}
 	if got := destinations(handshake, cs...); got[other] != 0 || got[comet] < 20 || got[comet] > 50 {
 		t.Errorf("sessions: %d at the other server, %d at the comet", got[other], got[comet])
 	}
@@ -109,20 +109,20 @@ func TestCometsWithoutPages(t *testing.T) {
 			t.Errorf("%s: %d of 100 went the right way", when, n)
 		}
 	}
-	home.setState(lifecycle.Draining)
+	loginServer.setState(lifecycle.Draining)
 	want("sessions in a drain", handshake, comet)
-	want("pages in a drain", page, home)
-	home.NoteEmptied(true)
+	want("pages in a drain", page, loginServer)
+	loginServer.NoteEmptied(true)
 	other.setWeight(0)
 	want("pages after a drain", page, other)
 	other.setState(lifecycle.Down)
-	want("pages after the last server's drain", page, home)
-	if n := destinations(page, home, other)[home]; n != 100 {
+	want("pages after the last server's drain", page, loginServer)
+	if n := destinations(page, loginServer, other)[loginServer]; n != 100 {
 		t.Errorf("a forced drain has left %d of 100 pages", n)
 	}
-	home.setState(lifecycle.Down)
+	loginServer.setState(lifecycle.Down)
 	want("pages while their servers are down", page, nil)
-	want("preflights meanwhile", RoutingKeys{Kind: KindPage, Endpoint: true}, comet)
+	want("preflights meanwhile", RoutingKeys{Kind: KindAppRequest, Endpoint: true}, comet)
 	cs = cs[2:]
 	want("pages without such servers", page, comet)
 }
@@ -133,12 +133,12 @@ func TestStandIn(t *testing.T) {
 	cs[0].setState(lifecycle.Down)
 	used := map[*Comet]bool{}
 	for range 100 {
-		login := pinnedTo(cs[0])
-		d := route(&RoutingKeys{Kind: KindPage, Login: login}, testSnapshot(cs...), testOptions(1))
+		login := boundTo(cs[0])
+		d := route(&RoutingKeys{Kind: KindAppRequest, Login: login}, testSnapshot(cs...), testOptions(1))
 		used[d.Comet] = true
 		for kind, r := range requestsOfAUser {
 			r.Login = login
-			if n := destinations(r, cs...)[d.Comet]; n != 100 || !d.PinOnLogin {
+			if n := destinations(r, cs...)[d.Comet]; n != 100 || !d.AffinityOnLogin {
 				t.Fatalf("%s: %d of 100 follow %+v", kind, n, d)
 			}
 		}
@@ -148,43 +148,43 @@ func TestStandIn(t *testing.T) {
 	}
 }
 
-// A browser whose server is away is pinned to another only by a new login.
-func TestOnlyALoginPinsToAStandIn(t *testing.T) {
+// A browser whose server is away is bound to another only by a new login.
+func TestOnlyALoginBindsToAStandIn(t *testing.T) {
 	cs := listedOnly(3)
 	away := chooseByHash(cs, testKey(1))
 	away.label = "away"
 	s, o := testSnapshot(cs...), testOptions(1)
-	for _, r := range []RoutingKeys{{}, {Cookie: sticky.NewCookie(away.NameTag)}, {Login: Login{Route: "away"}}, {Login: pinnedTo(away)}} {
-		r.Kind, r.IP, r.HasCookies = KindPage, testIP(1), true
+	for _, r := range []RoutingKeys{{}, {Cookie: sticky.NewCookie(away.NameTag)}, {Login: Login{Route: "away"}}, {Login: boundTo(away)}} {
+		r.Kind, r.IP, r.HasCookies = KindAppRequest, testIP(1), true
 		away.setState(lifecycle.Down)
 		d := route(&r, s, o)
 		away.setState(lifecycle.Healthy)
-		r.Pin = d.Pin
-		if !d.PinOnLogin || route(&r, s, o).Comet != d.Comet {
+		r.Affinity = d.Affinity
+		if !d.AffinityOnLogin || route(&r, s, o).Comet != d.Comet {
 			t.Errorf("%+v: %+v", r, d)
 		}
 	}
 }
 
 // Halley's comets of a release that does not tell of its pages go on getting sessions by load.
-func TestOnlyAPinBindsToAComet(t *testing.T) {
+func TestOnlyAffinityBindsToAComet(t *testing.T) {
 	cs := gossiping(3)
 	d := route(&RoutingKeys{Handshake: true, Login: Login{HasCookies: true}}, testSnapshot(cs...), testOptions(1))
-	if d.Reason != ReasonPlacedLoad || d.Pin != "" {
+	if d.Reason != ReasonPlacedLoad || d.Affinity != "" {
 		t.Errorf("%+v", d)
 	}
-	if n := destinations(RoutingKeys{Handshake: true, Login: pinnedTo(cs[0])}, cs...)[cs[0]]; n != 100 {
+	if n := destinations(RoutingKeys{Handshake: true, Login: boundTo(cs[0])}, cs...)[cs[0]]; n != 100 {
 		t.Errorf("%d of 100 follow the pin", n)
 	}
 }
 
 func FuzzRouteLogin(f *testing.F) {
 	f.Add("abcdefghABCDEFGHIJKLMNOPQR", "x.java-1", "", uint8(0))
-	f.Fuzz(func(t *testing.T, pin, routeCookie, cookie string, bits uint8) {
-		cs := append(listedOnly(2), withoutPages(1)...)
+	f.Fuzz(func(t *testing.T, affinity, routeCookie, cookie string, bits uint8) {
+		cs := append(listedOnly(2), withoutApplication(1)...)
 		cs[0].label = "java-1"
 		cs[0].setState(lifecycle.Down)
-		r := &RoutingKeys{Kind: KindPage, Cookie: cookie, Browser: bits&1 != 0, Login: Login{pin, routeCookie, bits&2 != 0}}
+		r := &RoutingKeys{Kind: KindAppRequest, Cookie: cookie, Browser: bits&1 != 0, Login: Login{affinity, routeCookie, bits&2 != 0}}
 		if d := route(r, testSnapshot(cs...), testOptions(uint64(bits))); d.Comet != cs[1] {
 			t.Errorf("%+v", d)
 		}

@@ -37,8 +37,8 @@ func (f *Fleet) PlaceMovedSession(r *RoutingKeys, asked []*Comet) *Comet {
 	s, o := f.Snapshot(), f.currentRouteOptions()
 	isUnfit := func(c *Comet) bool { return f.MoveKey(c) == "" || !c.IsAlive() || slices.Contains(asked, c) }
 	comets := slices.DeleteFunc(slices.Clone(s.Comets), isUnfit)
-	if home := findSessionLoginServer(r, s, &o).server; slices.Contains(comets, home) && home.keepsUsers() {
-		return home
+	if loginServer := findSessionLoginServer(r, s, &o).server; slices.Contains(comets, loginServer) && loginServer.keepsUsers() {
+		return loginServer
 	}
 	var chosen *Comet
 	if browser := f.BrowserID(r.Cookie); browser != "" && !r.Movable {

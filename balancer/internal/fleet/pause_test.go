@@ -21,18 +21,18 @@ func (b *testFleet) pauseFirst() *Comet {
 	return b.comet("c0:80")
 }
 
-// wantPinnedPage checks where an application request goes if it is pinned to home. want is an address, or "waits".
-func (b *testFleet) wantPinnedPage(home *Comet, want string) {
+// wantAppRequestWithAffinity checks where an application request goes if it is bound to loginServer. want is an address, or "waits".
+func (b *testFleet) wantAppRequestWithAffinity(loginServer *Comet, want string) {
 	b.t.Helper()
 	got := "nowhere"
-	switch d := b.fleet.Route(&RoutingKeys{Kind: KindPage, Login: pinnedTo(home)}); {
-	case d.Paused == home:
+	switch d := b.fleet.Route(&RoutingKeys{Kind: KindAppRequest, Login: boundTo(loginServer)}); {
+	case d.Paused == loginServer:
 		got = "waits"
 	case d.Comet != nil:
 		got = d.Comet.Addr
 	}
 	if got != want {
-		b.t.Errorf("a request that is pinned to %s: %s, want %s", home.Addr, got, want)
+		b.t.Errorf("a request that is pinned to %s: %s, want %s", loginServer.Addr, got, want)
 	}
 }
 
@@ -43,13 +43,13 @@ func TestWhichCookiesWaitForAPausedServer(t *testing.T) {
 		paused := b.pauseFirst()
 		cookie := sticky.NewCookie(paused.NameTag)
 		for keys, waits := range map[RoutingKeys]bool{
-			{Login: pinnedTo(paused)}:                           true,
+			{Login: boundTo(paused)}:                            true,
 			{Login: Login{Route: "id.first", HasCookies: true}}: true,
 			{Cookie: cookie, Login: Login{HasCookies: true}}:    true,
 			{Cookie: cookie}:                                    false,
-			{Cookie: cookie, Login: pinnedTo(b.comet("c1:80"))}: false,
+			{Cookie: cookie, Login: boundTo(b.comet("c1:80"))}:  false,
 		} {
-			keys.Kind = KindPage
+			keys.Kind = KindAppRequest
 			if got := b.fleet.Route(&keys).Paused == paused; got != waits {
 				t.Errorf("%+v waits: %v, want %v", keys, got, waits)
 			}
@@ -58,13 +58,13 @@ func TestWhichCookiesWaitForAPausedServer(t *testing.T) {
 }
 
 // The handshake replaces the browser cookie, which was the only one that named the server with the login.
-func TestFailoverDuringAPausePinsTheBrowserToItsHome(t *testing.T) {
+func TestFailoverDuringAPauseBindsTheBrowserToItsLoginServer(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		d := b.fleet.Route(&RoutingKeys{Handshake: true, Cookie: sticky.NewCookie(paused.NameTag), Login: Login{HasCookies: true}})
-		if d.Comet != b.comet("c1:80") || d.PinOnLogin || !strings.HasPrefix(d.Pin, string(paused.NameTag)) {
+		if d.Comet != b.comet("c1:80") || d.AffinityOnLogin || !strings.HasPrefix(d.Affinity, string(paused.NameTag)) {
 			t.Errorf("got %+v, want a session at the stand-in and a pin for the paused server", d)
 		}
 	})
@@ -78,9 +78,9 @@ func TestPauseLastsUntilEnoughChecksHavePassed(t *testing.T) {
 		paused := b.pauseFirst()
 		b.answers("c0:80")
 		b.after(3 * time.Second)
-		b.wantPinnedPage(paused, "waits")
+		b.wantAppRequestWithAffinity(paused, "waits")
 		b.after(6 * time.Second)
-		b.wantPinnedPage(paused, "c0:80")
+		b.wantAppRequestWithAffinity(paused, "c0:80")
 	})
 }
 
@@ -91,9 +91,9 @@ func TestSecondPauseGetsItsOwnTime(t *testing.T) {
 		for range 2 {
 			paused := b.pauseFirst()
 			b.after(13 * time.Second)
-			b.wantPinnedPage(paused, "waits")
+			b.wantAppRequestWithAffinity(paused, "waits")
 			b.after(3 * time.Second)
-			b.wantPinnedPage(paused, "c1:80")
+			b.wantAppRequestWithAffinity(paused, "c1:80")
 			b.answers("c0:80")
 			b.after(2 * time.Minute)
 		}
@@ -107,7 +107,7 @@ func TestSilenceAfterACrashIsNoPause(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		b.refuses("c0:80")
 		b.after(2 * time.Second)
-		b.wantPinnedPage(b.pauseFirst(), "c1:80")
+		b.wantAppRequestWithAffinity(b.pauseFirst(), "c1:80")
 	})
 }
 
@@ -119,7 +119,7 @@ func TestErrorResponseEndsAPauseAndWakesItsRequests(t *testing.T) {
 		changed := b.fleet.Changed()
 		b.fails("c0:80", responds(healthcheck.ServerError))
 		b.after(3 * time.Second)
-		b.wantPinnedPage(paused, "c1:80")
+		b.wantAppRequestWithAffinity(paused, "c1:80")
 		select {
 		case <-changed:
 		default:
@@ -135,7 +135,7 @@ func TestPausedServerIsAwaitedAfterItLeavesTheList(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		b.setList("http://c1")
-		b.wantPinnedPage(paused, "waits")
+		b.wantAppRequestWithAffinity(paused, "waits")
 		b.after(MaxPause)
 		if !paused.Is(lifecycle.Gone) {
 			t.Errorf("the server is %v after its pause, want it gone", paused.State())
@@ -152,9 +152,9 @@ func TestMaintenancePageTakesOverAfterAPause(t *testing.T) {
 		b.setList("http://c0", "http://sorry backup")
 		b.silent("c0:80")
 		b.after(MaxPause - time.Second)
-		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c0:80")
 		b.after(3 * time.Second)
-		b.wantPinnedPage(b.comet("c0:80"), "sorry:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "sorry:80")
 	})
 }
 
@@ -167,7 +167,7 @@ func TestServerThatRespondsToClientsIsNotSilent(t *testing.T) {
 		b.silent("c0:80")
 		for range 6 {
 			b.after(10 * time.Second)
-			b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+			b.wantAppRequestWithAffinity(b.comet("c0:80"), "c0:80")
 			b.fleet.ReportAnswer(b.comet("c0:80"))
 		}
 	})
@@ -182,7 +182,7 @@ func TestDownloadFromADownServerKeepsNobodyWaiting(t *testing.T) {
 			paused.NoteResponse()
 			b.after(10 * time.Second)
 		}
-		if b.wantPinnedPage(paused, "c1:80"); paused.IsLost() {
+		if b.wantAppRequestWithAffinity(paused, "c1:80"); paused.IsLost() {
 			t.Error("the server is lost while it sends a download")
 		}
 	})
@@ -194,23 +194,23 @@ func TestClosedConnectionsAreNoPause(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		b.fails("c0:80", io.EOF)
 		b.until("c0:80", lifecycle.Down)
-		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c1:80")
 	})
 }
 
-func TestRequestWithoutThePinWaitsForTheServerOfItsAddress(t *testing.T) {
+func TestRequestWithoutTheAffinityCookieWaitsForTheServerOfItsAddress(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b := startSettled(t, hosts(2))
-		homes := map[RoutingKeys]*Comet{}
+		loginServers := map[RoutingKeys]*Comet{}
 		for i := range 20 {
-			keys := RoutingKeys{Kind: KindPage, IP: testIP(i), Login: Login{HasCookies: true}}
-			homes[keys] = b.fleet.Route(&keys).Comet
+			keys := RoutingKeys{Kind: KindAppRequest, IP: testIP(i), Login: Login{HasCookies: true}}
+			loginServers[keys] = b.fleet.Route(&keys).Comet
 		}
 		paused := b.pauseFirst()
-		for keys, home := range homes {
-			if waits := b.fleet.Route(&keys).Paused != nil; waits != (home == paused) {
-				t.Errorf("a user of %s waits: %v", home.Addr, waits)
+		for keys, loginServer := range loginServers {
+			if waits := b.fleet.Route(&keys).Paused != nil; waits != (loginServer == paused) {
+				t.Errorf("a user of %s waits: %v", loginServer.Addr, waits)
 			}
 		}
 	})
@@ -224,10 +224,10 @@ func TestOnlyABackupWithTheApplicationKeepsItsUsers(t *testing.T) {
 		b.setList("http://c0", "http://spare backup")
 		b.after(time.Second)
 		spare := b.comet("spare:80")
-		b.wantPinnedPage(spare, "c0:80")
+		b.wantAppRequestWithAffinity(spare, "c0:80")
 		spare.NoteLoginFilter()
 		b.after(2 * time.Second)
-		b.wantPinnedPage(spare, "spare:80")
+		b.wantAppRequestWithAffinity(spare, "spare:80")
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 // placeSession chooses a comet for a request that no session key has routed, because its session is new or
 // unknown.
 //
-// A new session that can be pinned is placed by load, as is a WebSocket that can be led back to its
+// A new session that can be bound by a cookie is placed by load, as is a WebSocket that can be led back to its
 // session by clientId. The rest are placed by IP: any other WebSocket without a cookie, since the
 // client's next one may also lack it, and a handshake from Faye's client, which has already opened such a
 // socket and will use it afterwards.
@@ -20,9 +20,9 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	if r.Kind == KindBayeux && r.Handshake && !r.Upgrade {
 		switch o.place {
 		case PlaceAuto:
-			byLoad = byLoad || (!r.Faye && canPinSession(s, &o))
+			byLoad = byLoad || (!r.Faye && canBindSession(s, &o))
 		case PlaceLoad:
-			byLoad = byLoad || canPinSession(s, &o)
+			byLoad = byLoad || canBindSession(s, &o)
 		}
 	}
 	d := Decision{Reason: placeReason(r, byLoad)}
@@ -42,9 +42,9 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	return d
 }
 
-// canPinSession reports whether later requests can find a new session without the client's address: by cookie,
+// canBindSession reports whether later requests can find a new session without the client's address: by cookie,
 // or by clientId if all comets tag their clientIds or clientIds are learnt.
-func canPinSession(s *Snapshot, o *routeOptions) bool {
+func canBindSession(s *Snapshot, o *routeOptions) bool {
 	return o.keys.Cookie || canRouteByClientID(s, o)
 }
 
@@ -86,9 +86,9 @@ func needsNewCookie(r *RoutingKeys, c *Comet, k Keys) bool {
 
 func placeReason(r *RoutingKeys, byLoad bool) Reason {
 	switch {
-	case r.Kind == KindPage && byLoad:
+	case r.Kind == KindAppRequest && byLoad:
 		return ReasonPageNoKey
-	case r.Kind == KindPage:
+	case r.Kind == KindAppRequest:
 		return ReasonPageIP
 	case byLoad && (r.Handshake || r.Upgrade):
 		return ReasonPlacedLoad
@@ -150,10 +150,10 @@ func (f *Fleet) PickOther(r *RoutingKeys, d Decision) (again Decision, ok bool) 
 	var others []*Comet
 	s, o := f.Snapshot(), f.currentRouteOptions()
 	o.shunFailures(r, s)
-	home := findSessionLoginServer(r, s, &o).server
-	bound := home != nil && home.keepsUsers() && (r.Pin != "" || r.Route != "") // a guess is not worth a failure
+	loginServer := findSessionLoginServer(r, s, &o).server
+	bound := loginServer != nil && loginServer.keepsUsers() && (r.Affinity != "" || r.Route != "") // a guess is not worth a failure
 	for _, c := range s.Comets {
-		if c != d.Comet && (!bound || c == home || !c.hasPages()) {
+		if c != d.Comet && (!bound || c == loginServer || !c.hasApplication()) {
 			others = append(others, c)
 		}
 	}

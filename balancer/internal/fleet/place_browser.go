@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A new browser is placed by its address, because many of its later requests will lack the pin and be routed by address too:
+// A new browser is placed by its address, because many of its later requests will lack the affinity cookie and be routed by address too:
 // a POST from an identity provider, requests from an iframe or to a subdomain, and all that follow a static first page.
 //
 // So that a large office does not fill one server, this is consistent hashing with bounded loads: browsers overflow from a
-// server that has reached its bound. Overflow breaks the requests without a pin, so it applies only to heavy addresses,
-// and only while no login is known to reach further than the pin.
+// server that has reached its bound. Overflow breaks the requests without an affinity cookie, so it applies only to heavy addresses,
+// and only while no login is known to reach further than the affinity cookie.
 //
 // A server's bound is the larger of these two, in recent new browsers.
 const (
@@ -23,7 +23,7 @@ func (f *Fleet) AllowOverflow(allow bool) { f.overflowOff.Store(!allow) }
 
 // placementFor returns the configured placement, or PlaceIP for a browser that must not overflow.
 func (f *Fleet) placementFor(r *RoutingKeys, s *Snapshot, o *routeOptions) Place {
-	mayBeNewBrowser := r.Navigates && !r.HasCookies && r.IsForApplication() && s.hasPages()
+	mayBeNewBrowser := r.Navigates && !r.HasCookies && r.IsForApplication() && s.hasApplication()
 	if o.place != PlaceAuto || !mayBeNewBrowser {
 		return o.place
 	}
@@ -40,20 +40,20 @@ func (s *Snapshot) isHeavyAddress(key uint64) bool {
 
 // placeBrowser chooses the server for an application request whose cookies lead to none.
 func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason) {
-	canBePinned := r.Browser && o.keys.Cookie
-	if !o.keys.IP || (canBePinned && o.place == PlaceLoad) {
+	canHaveAffinity := r.Browser && o.keys.Cookie
+	if !o.keys.IP || (canHaveAffinity && o.place == PlaceLoad) {
 		return pickLessLoadedAmong(s.Comets, o, o.newBrowserRank), ReasonPageNoKey
 	}
 	key := o.prefixes.Key(r.IP)
-	if !canBePinned || !r.Navigates { // only its address will lead it back to a login, so it goes where that leads
-		return chooseByHashAmong(s.Comets, key, workPage.rank), ReasonPageIP
+	if !canHaveAffinity || !r.Navigates { // only its address will lead it back to a login, so it goes where that leads
+		return chooseByHashAmong(s.Comets, key, workAppRequest.rank), ReasonPageIP
 	}
 	first := chooseByHashAmong(s.Comets, key, o.newBrowserRank)
 	if first == nil || o.place == PlaceIP {
 		return first, ReasonPageIP
 	}
 	chosen := chooseByHashAmong(s.Comets, key, func(c *Comet) (rank int, weight uint64) {
-		switch weight = c.pageWeightBeside(first); {
+		switch weight = c.appWeightBeside(first); {
 		case o.shuns(c) && c != first:
 			return worstRank, 0
 		case c == o.preferred:
@@ -69,8 +69,8 @@ func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason)
 	return chosen, ReasonPageNoKey
 }
 
-// pageWeightBeside returns the weight of c if it is as good a choice for new browsers as other, and otherwise 0.
-func (c *Comet) pageWeightBeside(other *Comet) uint64 {
+// appWeightBeside returns the weight of c if it is as good a choice for new browsers as other, and otherwise 0.
+func (c *Comet) appWeightBeside(other *Comet) uint64 {
 	rank, weight := workNewBrowser.rank(c)
 	if otherRank, _ := workNewBrowser.rank(other); rank != otherRank {
 		return 0
@@ -114,10 +114,10 @@ func (s *Snapshot) countNewBrowser(at *Comet, key uint64) {
 	}
 	var total uint64
 	for _, c := range s.Comets {
-		total += c.pageWeightBeside(at)
+		total += c.appWeightBeside(at)
 	}
 	at.Load.browsers.received.Add(oneBrowser)
 	for _, c := range s.Comets {
-		c.Load.browsers.share.Add(int64(oneBrowser * c.pageWeightBeside(at) / max(1, total)))
+		c.Load.browsers.share.Add(int64(oneBrowser * c.appWeightBeside(at) / max(1, total)))
 	}
 }

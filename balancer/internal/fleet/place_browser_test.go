@@ -8,7 +8,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-var firstPage = RoutingKeys{Kind: KindPage, Browser: true, Navigates: true, IP: testIP(1)}
+var firstPage = RoutingKeys{Kind: KindAppRequest, Browser: true, Navigates: true, IP: testIP(1)}
 
 // busiest routes a request n times, and returns how many the busiest server has got.
 func (b *testFleet) busiest(r RoutingKeys, n int) (most int) {

@@ -54,28 +54,28 @@ func TestPlaceDrawsAll(t *testing.T) {
 }
 
 // One comet that does not gossip makes clientIds without tags, so that without
-// cookies no session can be pinned.
-func TestPinnableMixed(t *testing.T) {
+// cookies no session can be bound by a cookie.
+func TestBindableMixed(t *testing.T) {
 	cs := append(gossiping(2), listedOnly(1)...)
 	s := testSnapshot(cs...)
 	o := &routeOptions{keys: Keys{ClientID: true, IP: true}}
-	if canPinSession(s, o) {
+	if canBindSession(s, o) {
 		t.Error("mixed, no cookies")
 	}
 	cs[2].setState(lifecycle.Down)
-	if !canPinSession(s, o) {
+	if !canBindSession(s, o) {
 		t.Error("only ours take sessions")
 	}
-	if !canPinSession(s, &routeOptions{keys: allKeys()}) || canPinSession(s, &routeOptions{keys: Keys{IP: true}}) {
+	if !canBindSession(s, &routeOptions{keys: allKeys()}) || canBindSession(s, &routeOptions{keys: Keys{IP: true}}) {
 		t.Error("keys")
 	}
 	cs[2].setState(lifecycle.Healthy)
 	o.learnt = func(string) (sticky.Tag, bool) { return "", false }
-	if !canPinSession(s, o) {
+	if !canBindSession(s, o) {
 		t.Error("clientIds are learnt")
 	}
 	o.keys.ClientID = false
-	if canPinSession(s, o) {
+	if canBindSession(s, o) {
 		t.Error("the key is off")
 	}
 }

@@ -12,7 +12,7 @@ const (
 	ReasonLearnt Reason = "learnt"
 	// ReasonCookie: the browser cookie begins with the tag of that comet's name.
 	ReasonCookie Reason = "cookie"
-	// ReasonLogin: the server has the user's login, or is a comet without pages that takes its place.
+	// ReasonLogin: the server has the user's login, or is a comet without an application that takes its place.
 	ReasonLogin Reason = "login"
 	// ReasonIP: no other key; by the client's address.
 	ReasonIP Reason = "ip"

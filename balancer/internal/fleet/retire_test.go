@@ -72,7 +72,7 @@ func TestKeptServerOutlastsItsEntryInTheList(t *testing.T) {
 		b.answers("c0:80")
 		b.after(5 * time.Second)
 		b.wantNewSessionsAt("c1:80")
-		if got := b.fleet.Route(&RoutingKeys{Handshake: true, Login: pinnedTo(old)}).Comet; got != old {
+		if got := b.fleet.Route(&RoutingKeys{Handshake: true, Login: boundTo(old)}).Comet; got != old {
 			t.Errorf("its user went to %s", got.Name)
 		}
 		b.refuses("c0:80")

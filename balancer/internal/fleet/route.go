@@ -16,9 +16,9 @@ const (
 	// KindBayeux: a request to the Bayeux endpoint with messages in it, or a
 	// WebSocket upgrade of it.
 	KindBayeux Kind = iota
-	// KindPage: everything else: other paths, preflights, and what could not be read
+	// KindAppRequest: everything else: other paths, preflights, and what could not be read
 	// as messages and is for a comet to refuse.
-	KindPage
+	KindAppRequest
 )
 
 // RoutingKeys are the facts of a request by which it is routed.
@@ -35,8 +35,8 @@ type RoutingKeys struct {
 	Cookie         string     // value of the browser cookie; empty when there is none
 	SeveralCookies bool       // the cookie appears more than once
 	IP             netip.Addr // of the client
-	Endpoint       bool       // a KindPage request that any comet can serve, such as a preflight of the Bayeux path
-	Browser        bool       // a KindPage request of a client that keeps cookies, by the look of it
+	Endpoint       bool       // a KindAppRequest request that any comet can serve, such as a preflight of the Bayeux path
+	Browser        bool       // a KindAppRequest request of a client that keeps cookies, by the look of it
 	Navigates      bool       // a Browser's GET of a top-level HTML page
 	ConnServer     *Comet     // the server at which the client connection is authenticated (NTLM, Negotiate), or nil
 	Login
@@ -64,10 +64,10 @@ type Decision struct {
 	// SetCookie is the cookie value to set in the answer (see bayeux.Cookie.SetCookie). Empty sets none.
 	SetCookie string
 
-	// Pin is the value of the affinity cookie that names the browser's home, or empty. With PinOnLogin, it is to be set
+	// Affinity is the value of the affinity cookie that names the browser's login server, or empty. With AffinityOnLogin, it is to be set
 	// only with a cookie of the application: the browser has it already, or its login may be on a server that is away.
-	Pin        string
-	PinOnLogin bool
+	Affinity        string
+	AffinityOnLogin bool
 
 	// IsTrial says that Comet is avoided, and gets this new session to show whether it works again.
 	IsTrial bool
@@ -124,7 +124,7 @@ type routeOptions struct {
 // that takes no new sessions. The same goes for an upgrade, which either starts a session or continues
 // one on the cookie's comet.
 //
-// Pages go to the server that has the user's login, and no new session goes to another one with pages (login.go).
+// Application requests go to the server that has the user's login, and no new session goes to another one with an application (login.go).
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	o.preferred = r.ConnServer
 	o.shunFailures(r, s)
@@ -133,8 +133,8 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 		return Decision{Reason: reasonByKind(r, ReasonNotReady, ReasonPageNotReady)}
 	case r.API:
 		return routeAPI(r, s, &o)
-	case r.IsForApplication() && s.hasPages():
-		return r.withSingleCookie(o, routePage(r, s, &o))
+	case r.IsForApplication() && s.hasApplication():
+		return r.withSingleCookie(o, routeAppRequest(r, s, &o))
 	}
 	if r.Kind == KindBayeux && !r.Handshake {
 		if c, why := ownerOf(r.ClientID, s, &o); c != nil {
@@ -152,7 +152,9 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 }
 
 // IsForApplication reports whether the request is neither for the Bayeux endpoint nor for the API.
-func (r *RoutingKeys) IsForApplication() bool { return r.Kind == KindPage && !r.Endpoint && !r.API }
+func (r *RoutingKeys) IsForApplication() bool {
+	return r.Kind == KindAppRequest && !r.Endpoint && !r.API
+}
 
 // beginsSession reports whether the request may begin a session.
 func (r *RoutingKeys) beginsSession() bool { return r.Handshake || (r.Upgrade && r.Kind == KindBayeux) }
@@ -256,9 +258,9 @@ func (r *RoutingKeys) withSingleCookie(o routeOptions, d Decision) Decision {
 }
 
 // reasonByKind chooses the reason by the kind of request.
-func reasonByKind(r *RoutingKeys, bayeux, page Reason) Reason {
-	if r.Kind == KindPage {
-		return page
+func reasonByKind(r *RoutingKeys, bayeux, appRequest Reason) Reason {
+	if r.Kind == KindAppRequest {
+		return appRequest
 	}
 	return bayeux
 }

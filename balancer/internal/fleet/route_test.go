@@ -31,18 +31,18 @@ func TestRoute(t *testing.T) {
 
 	id := sticky.NewClientID(testTag(0))
 	strangerID := sticky.NewClientID("stranger")
-	pin := func(cs []*Comet) string { return sticky.Repin(cs[0].NameTag, testRandom) }
+	affinity := func(cs []*Comet) string { return sticky.Repin(cs[0].NameTag, testRandom) }
 	const any = "any"
 
 	for _, c := range []struct {
-		name    string
-		request RoutingKeys
-		pinned  bool            // the cookie names comet 0
-		state   lifecycle.State // of comet 0
-		listed  bool            // comets of a list, not of ours
-		options func(*routeOptions)
-		want    want
-		by      string
+		name         string
+		request      RoutingKeys
+		withAffinity bool            // the cookie names comet 0
+		state        lifecycle.State // of comet 0
+		listed       bool            // comets of a list, not of ours
+		options      func(*routeOptions)
+		want         want
+		by           string
 	}{
 		{name: "clientId", request: RoutingKeys{ClientID: id}, state: lifecycle.Healthy, want: want{to: first, reason: ReasonClientID}},
 		{name: "clientId, comet draining", request: RoutingKeys{ClientID: id}, state: lifecycle.Draining, want: want{to: first, reason: ReasonClientID}},
@@ -54,18 +54,18 @@ func TestRoute(t *testing.T) {
 		{name: "clientId before cookie, comet down", request: RoutingKeys{ClientID: id, Cookie: sticky.NewCookie(sticky.NameTag("comet-1"))}, state: lifecycle.Down,
 			want: want{owner: true, reason: ReasonOwnerDown}},
 		{name: "clientId of nobody known", request: RoutingKeys{ClientID: strangerID}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonIP}},
-		{name: "clientId of nobody known, cookie", request: RoutingKeys{ClientID: strangerID}, pinned: true, state: lifecycle.Healthy,
+		{name: "clientId of nobody known, cookie", request: RoutingKeys{ClientID: strangerID}, withAffinity: true, state: lifecycle.Healthy,
 			want: want{to: first, reason: ReasonCookie}},
 		{name: "clientId of another form", request: RoutingKeys{ClientID: "1a2b3c4d5e6f7g8h9i0j1k2l3m"}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonIP}},
 		{name: "clientId key off", request: RoutingKeys{ClientID: id}, state: lifecycle.Healthy,
 			options: func(o *routeOptions) { o.keys.ClientID = false }, want: want{to: byIP, reason: ReasonIP}},
 
-		{name: "cookie", pinned: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
-		{name: "cookie, listed", pinned: true, listed: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
-		{name: "cookie, comet draining", pinned: true, state: lifecycle.Draining, want: want{to: first, reason: ReasonCookie}},
-		{name: "cookie, comet down", pinned: true, state: lifecycle.Down, want: want{owner: true, reason: ReasonOwnerDown}},
-		{name: "cookie, comet gone", pinned: true, state: lifecycle.Gone, want: want{owner: true, reason: ReasonOwnerDown}},
-		{name: "cookie, key off", pinned: true, state: lifecycle.Healthy,
+		{name: "cookie", withAffinity: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
+		{name: "cookie, listed", withAffinity: true, listed: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
+		{name: "cookie, comet draining", withAffinity: true, state: lifecycle.Draining, want: want{to: first, reason: ReasonCookie}},
+		{name: "cookie, comet down", withAffinity: true, state: lifecycle.Down, want: want{owner: true, reason: ReasonOwnerDown}},
+		{name: "cookie, comet gone", withAffinity: true, state: lifecycle.Gone, want: want{owner: true, reason: ReasonOwnerDown}},
+		{name: "cookie, key off", withAffinity: true, state: lifecycle.Healthy,
 			options: func(o *routeOptions) { o.keys.Cookie = false }, want: want{to: byIP, reason: ReasonIP}},
 		{name: "cookie of nobody known", request: RoutingKeys{Cookie: sticky.NewCookie("stranger")}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonIP}},
 		{name: "cookie untagged", request: RoutingKeys{Cookie: untagged}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonIP}},
@@ -91,18 +91,18 @@ func TestRoute(t *testing.T) {
 			options: func(o *routeOptions) { o.keys.Cookie, o.place = false, PlaceLoad }, want: want{to: byIP, reason: ReasonPlacedIP}},
 		{name: "handshake, ip alone", request: RoutingKeys{Handshake: true}, state: lifecycle.Healthy,
 			options: func(o *routeOptions) { o.keys = Keys{IP: true} }, want: want{to: byIP, reason: ReasonPlacedIP}},
-		{name: "handshake, pinned", request: RoutingKeys{Handshake: true}, pinned: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
-		{name: "handshake, pinned, of Faye, place ip", request: RoutingKeys{Handshake: true, Faye: true}, pinned: true, state: lifecycle.Healthy,
+		{name: "handshake, pinned", request: RoutingKeys{Handshake: true}, withAffinity: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
+		{name: "handshake, pinned, of Faye, place ip", request: RoutingKeys{Handshake: true, Faye: true}, withAffinity: true, state: lifecycle.Healthy,
 			options: func(o *routeOptions) { o.place = PlaceIP }, want: want{to: first, reason: ReasonCookie}},
 		{name: "handshake, with the clientId of its last session", request: RoutingKeys{Handshake: true, ClientID: id}, state: lifecycle.Down, by: any,
 			want: want{to: someone, reason: ReasonPlacedLoad, set: true}},
-		{name: "handshake, pinned, comet draining", request: RoutingKeys{Handshake: true}, pinned: true, state: lifecycle.Draining,
+		{name: "handshake, pinned, comet draining", request: RoutingKeys{Handshake: true}, withAffinity: true, state: lifecycle.Draining,
 			want: want{to: byRandom, reason: ReasonRepinned, set: true, sameRandom: true}},
-		{name: "handshake, pinned, comet down", request: RoutingKeys{Handshake: true}, pinned: true, state: lifecycle.Down,
+		{name: "handshake, pinned, comet down", request: RoutingKeys{Handshake: true}, withAffinity: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRepinned, set: true, sameRandom: true}},
-		{name: "handshake, pinned, comet down, listed", request: RoutingKeys{Handshake: true}, pinned: true, listed: true, state: lifecycle.Down,
+		{name: "handshake, pinned, comet down, listed", request: RoutingKeys{Handshake: true}, withAffinity: true, listed: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRepinned, set: true, sameRandom: true}},
-		{name: "handshake, pinned, comet gone", request: RoutingKeys{Handshake: true}, pinned: true, state: lifecycle.Gone,
+		{name: "handshake, pinned, comet gone", request: RoutingKeys{Handshake: true}, withAffinity: true, state: lifecycle.Gone,
 			want: want{to: byRandom, reason: ReasonRepinned, set: true, sameRandom: true}},
 		{name: "handshake, cookie of nobody known", request: RoutingKeys{Handshake: true, Cookie: sticky.Repin("stranger", testRandom)}, state: lifecycle.Healthy,
 			want: want{to: byRandom, reason: ReasonRepinned, set: true, sameRandom: true}},
@@ -120,18 +120,18 @@ func TestRoute(t *testing.T) {
 			want: want{to: byIP, reason: ReasonPlacedIP}},
 		{name: "upgrade, cookie of nobody known", request: RoutingKeys{Upgrade: true, Cookie: sticky.Repin("stranger", testRandom)}, state: lifecycle.Healthy,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
-		{name: "upgrade, pinned", request: RoutingKeys{Upgrade: true}, pinned: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
-		{name: "upgrade, pinned, comet down", request: RoutingKeys{Upgrade: true}, pinned: true, state: lifecycle.Down,
+		{name: "upgrade, pinned", request: RoutingKeys{Upgrade: true}, withAffinity: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonCookie}},
+		{name: "upgrade, pinned, comet down", request: RoutingKeys{Upgrade: true}, withAffinity: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
-		{name: "upgrade, pinned, comet down, listed", request: RoutingKeys{Upgrade: true}, pinned: true, listed: true, state: lifecycle.Down,
+		{name: "upgrade, pinned, comet down, listed", request: RoutingKeys{Upgrade: true}, withAffinity: true, listed: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
-		{name: "upgrade, pinned, comet draining", request: RoutingKeys{Upgrade: true}, pinned: true, state: lifecycle.Draining,
+		{name: "upgrade, pinned, comet draining", request: RoutingKeys{Upgrade: true}, withAffinity: true, state: lifecycle.Draining,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
 		{name: "upgrade, followed", request: RoutingKeys{Upgrade: true, Movable: true}, state: lifecycle.Healthy, by: any,
 			want: want{to: someone, reason: ReasonPlacedLoad}},
 		{name: "upgrade, followed, untagged cookie", request: RoutingKeys{Upgrade: true, Movable: true, Cookie: untagged}, state: lifecycle.Healthy, by: any,
 			want: want{to: someone, reason: ReasonPlacedLoad}},
-		{name: "upgrade, followed, pinned", request: RoutingKeys{Upgrade: true, Movable: true}, pinned: true, state: lifecycle.Healthy,
+		{name: "upgrade, followed, pinned", request: RoutingKeys{Upgrade: true, Movable: true}, withAffinity: true, state: lifecycle.Healthy,
 			want: want{to: first, reason: ReasonCookie}},
 		{name: "upgrade, followed, listed", request: RoutingKeys{Upgrade: true, Movable: true}, listed: true, state: lifecycle.Healthy,
 			want: want{to: byIP, reason: ReasonPlacedIP, set: true}},
@@ -144,21 +144,21 @@ func TestRoute(t *testing.T) {
 			options: func(o *routeOptions) { o.keys.ClientID = false }, want: want{to: byIP, reason: ReasonPlacedIP, set: true}},
 		{name: "upgrade of a session", request: RoutingKeys{Upgrade: true, Movable: true, ClientID: id}, state: lifecycle.Healthy,
 			want: want{to: first, reason: ReasonClientID}},
-		{name: "upgrade anew, pinned, comet down", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, pinned: true, state: lifecycle.Down, by: any,
+		{name: "upgrade anew, pinned, comet down", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, withAffinity: true, state: lifecycle.Down, by: any,
 			want: want{to: someone, reason: ReasonPlacedLoad}},
-		{name: "upgrade anew, pinned, comet down, listed", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, pinned: true, listed: true, state: lifecycle.Down,
+		{name: "upgrade anew, pinned, comet down, listed", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, withAffinity: true, listed: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
 
-		{name: "socket of a page, pinned, comet down", request: RoutingKeys{Kind: KindPage, Upgrade: true}, pinned: true, state: lifecycle.Down,
+		{name: "socket of a page, pinned, comet down", request: RoutingKeys{Kind: KindAppRequest, Upgrade: true}, withAffinity: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonPageRehomed}},
 
-		{name: "page", request: RoutingKeys{Kind: KindPage}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonPageIP}},
-		{name: "page, its socket", request: RoutingKeys{Kind: KindPage, Upgrade: true}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonPageIP}},
-		{name: "page, ip key off", request: RoutingKeys{Kind: KindPage}, state: lifecycle.Healthy,
+		{name: "page", request: RoutingKeys{Kind: KindAppRequest}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonPageIP}},
+		{name: "page, its socket", request: RoutingKeys{Kind: KindAppRequest, Upgrade: true}, state: lifecycle.Healthy, want: want{to: byIP, reason: ReasonPageIP}},
+		{name: "page, ip key off", request: RoutingKeys{Kind: KindAppRequest}, state: lifecycle.Healthy,
 			options: func(o *routeOptions) { o.keys.IP = false }, by: any, want: want{to: someone, reason: ReasonPageNoKey}},
-		{name: "page, pinned", request: RoutingKeys{Kind: KindPage}, pinned: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonPageCookie}},
-		{name: "page, pinned, comet draining", request: RoutingKeys{Kind: KindPage}, pinned: true, state: lifecycle.Draining, want: want{to: first, reason: ReasonPageCookie}},
-		{name: "page, pinned, comet down", request: RoutingKeys{Kind: KindPage}, pinned: true, state: lifecycle.Down, want: want{to: byRandom, reason: ReasonPageRehomed}},
+		{name: "page, pinned", request: RoutingKeys{Kind: KindAppRequest}, withAffinity: true, state: lifecycle.Healthy, want: want{to: first, reason: ReasonPageCookie}},
+		{name: "page, pinned, comet draining", request: RoutingKeys{Kind: KindAppRequest}, withAffinity: true, state: lifecycle.Draining, want: want{to: first, reason: ReasonPageCookie}},
+		{name: "page, pinned, comet down", request: RoutingKeys{Kind: KindAppRequest}, withAffinity: true, state: lifecycle.Down, want: want{to: byRandom, reason: ReasonPageRehomed}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cs := gossiping(5)
@@ -169,8 +169,8 @@ func TestRoute(t *testing.T) {
 			s := testSnapshot(cs...)
 			r := c.request
 			r.IP = ip
-			if c.pinned {
-				r.Cookie = pin(cs)
+			if c.withAffinity {
+				r.Cookie = affinity(cs)
 			}
 			o := testOptions(1)
 			if c.options != nil {
@@ -225,21 +225,21 @@ func TestRouteNoComet(t *testing.T) {
 	cs[0].setState(lifecycle.Down)
 	cs[1].setState(lifecycle.Draining)
 	s := testSnapshot(cs...)
-	pinned := sticky.Repin(cs[0].NameTag, testRandom)
+	withAffinity := sticky.Repin(cs[0].NameTag, testRandom)
 	for _, c := range []struct {
 		name    string
 		request RoutingKeys
 		want    Reason
 	}{
 		{"handshake", RoutingKeys{Handshake: true}, ReasonNoComet},
-		{"handshake, pinned", RoutingKeys{Handshake: true, Cookie: pinned}, ReasonNoComet},
+		{"handshake, pinned", RoutingKeys{Handshake: true, Cookie: withAffinity}, ReasonNoComet},
 		{"upgrade", RoutingKeys{Upgrade: true}, ReasonNoComet},
-		{"upgrade, pinned", RoutingKeys{Upgrade: true, Cookie: pinned}, ReasonNoComet},
+		{"upgrade, pinned", RoutingKeys{Upgrade: true, Cookie: withAffinity}, ReasonNoComet},
 		{"no key", RoutingKeys{}, ReasonNoComet},
 		{"clientId", RoutingKeys{ClientID: sticky.NewClientID(cs[0].Tag)}, ReasonOwnerDown},
-		{"cookie", RoutingKeys{Cookie: pinned}, ReasonOwnerDown},
-		{"page", RoutingKeys{Kind: KindPage}, ReasonPageNoComet},
-		{"page, pinned", RoutingKeys{Kind: KindPage, Cookie: pinned}, ReasonPageNoComet},
+		{"cookie", RoutingKeys{Cookie: withAffinity}, ReasonOwnerDown},
+		{"page", RoutingKeys{Kind: KindAppRequest}, ReasonPageNoComet},
+		{"page, pinned", RoutingKeys{Kind: KindAppRequest, Cookie: withAffinity}, ReasonPageNoComet},
 	} {
 		d := route(&c.request, s, testOptions(1))
 		if d.Reason != c.want || d.Comet != nil || d.SetCookie != "" || d.RequestCookie != "" {
@@ -264,7 +264,7 @@ func TestRouteNotReady(t *testing.T) {
 			t.Errorf("%+v: %+v", r, d)
 		}
 	}
-	if d := route(&RoutingKeys{Kind: KindPage}, s, testOptions(1)); d != (Decision{Reason: ReasonPageNotReady}) {
+	if d := route(&RoutingKeys{Kind: KindAppRequest}, s, testOptions(1)); d != (Decision{Reason: ReasonPageNotReady}) {
 		t.Errorf("page: %+v", d)
 	}
 }
@@ -275,13 +275,13 @@ func TestRouteRestart(t *testing.T) {
 	old := testComet("a", testTag(1), lifecycle.Gone)
 	new := testComet("a", testTag(2), lifecycle.Healthy)
 	s := testSnapshot(old, testComet("b", testTag(3), lifecycle.Healthy), new)
-	pinned := sticky.NewCookie(old.NameTag)
+	withAffinity := sticky.NewCookie(old.NameTag)
 
-	d := route(&RoutingKeys{ClientID: sticky.NewClientID(old.Tag), Cookie: pinned}, s, testOptions(1))
+	d := route(&RoutingKeys{ClientID: sticky.NewClientID(old.Tag), Cookie: withAffinity}, s, testOptions(1))
 	if d.Owner != old || d.Reason != ReasonOwnerDown {
 		t.Errorf("old session: %+v", d)
 	}
-	d = route(&RoutingKeys{Handshake: true, Cookie: pinned}, s, testOptions(1))
+	d = route(&RoutingKeys{Handshake: true, Cookie: withAffinity}, s, testOptions(1))
 	if d.Comet != new || d.Reason != ReasonCookie || d.SetCookie != "" {
 		t.Errorf("handshake: %+v", d)
 	}
@@ -342,16 +342,16 @@ func TestDecisionWithComet(t *testing.T) {
 func TestCanonicalCookie(t *testing.T) {
 	cs := gossiping(3)
 	s := testSnapshot(cs...)
-	pinned := sticky.NewCookie(cs[1].NameTag)
+	withAffinity := sticky.NewCookie(cs[1].NameTag)
 	o := testOptions(1)
-	if d := route(&RoutingKeys{Cookie: pinned, SeveralCookies: true}, s, o); d.Comet != cs[1] || d.RequestCookie != pinned || d.SetCookie != "" {
+	if d := route(&RoutingKeys{Cookie: withAffinity, SeveralCookies: true}, s, o); d.Comet != cs[1] || d.RequestCookie != withAffinity || d.SetCookie != "" {
 		t.Errorf("%+v", d)
 	}
 	if d := route(&RoutingKeys{Cookie: untagged, SeveralCookies: true}, s, o); d.RequestCookie != "" {
 		t.Errorf("untagged: %+v", d)
 	}
 	o.keys.Cookie = false
-	if d := route(&RoutingKeys{Cookie: pinned, SeveralCookies: true}, s, o); d.RequestCookie != "" {
+	if d := route(&RoutingKeys{Cookie: withAffinity, SeveralCookies: true}, s, o); d.RequestCookie != "" {
 		t.Errorf("key off: %+v", d)
 	}
 }
@@ -369,7 +369,7 @@ func FuzzRoute(f *testing.F) {
 			Handshake: bits&1 != 0, Upgrade: bits&2 != 0, Faye: bits&4 != 0,
 		}
 		if bits&8 != 0 {
-			r.Kind = KindPage
+			r.Kind = KindAppRequest
 		}
 		d := route(r, testSnapshot(cs...), testOptions(uint64(bits)))
 		if (d.Comet == nil && d.Owner != cs[0]) || d.Comet == cs[0] {
@@ -405,7 +405,7 @@ func TestRouteLearnt(t *testing.T) {
 		{"gone", RoutingKeys{ClientID: "foreign"}, lifecycle.Gone, nil, ReasonOwnerDown},
 		{"not learnt, cookie", RoutingKeys{ClientID: "other", Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonCookie},
 		{"handshake", RoutingKeys{ClientID: "foreign", Handshake: true, Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonCookie},
-		{"page", RoutingKeys{Kind: KindPage, ClientID: "foreign", Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonPageCookie},
+		{"page", RoutingKeys{Kind: KindAppRequest, ClientID: "foreign", Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonPageCookie},
 	} {
 		cs[0].setState(c.state)
 		d := route(&c.request, s, o)

@@ -38,9 +38,9 @@ type Settings struct {
 type Place string
 
 const (
-	// PlaceAuto: by load where the client can be pinned, by IP where it cannot.
+	// PlaceAuto: by load where the client can be bound by a cookie, by IP where it cannot.
 	PlaceAuto Place = "auto"
-	// PlaceLoad: every handshake that can be pinned goes by load, also one of
+	// PlaceLoad: every handshake that can be bound by a cookie goes by load, also one of
 	// Faye's. A cookieless WebSocket upgrade still goes by IP.
 	PlaceLoad Place = "load"
 	// PlaceIP: every new session goes by the address of its client.

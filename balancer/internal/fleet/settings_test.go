@@ -12,18 +12,18 @@ import (
 func TestKeysOff(t *testing.T) {
 	cs := gossiping(5)
 	byIP := chooseByHash(cs, testKey(7))
-	var owner, pinned *Comet // three comets: of the clientId, of the cookie, and of the address
+	var owner, withAffinity *Comet // three comets: of the clientId, of the cookie, and of the address
 	for _, c := range cs {
 		switch {
 		case c == byIP:
 		case owner == nil:
 			owner = c
-		case pinned == nil:
-			pinned = c
+		case withAffinity == nil:
+			withAffinity = c
 		}
 	}
 	s := testSnapshot(cs...)
-	id, cookie := sticky.NewClientID(owner.Tag), sticky.NewCookie(pinned.NameTag)
+	id, cookie := sticky.NewClientID(owner.Tag), sticky.NewCookie(withAffinity.NameTag)
 	for bits := 1; bits < 8; bits++ {
 		k := Keys{ClientID: bits&1 != 0, Cookie: bits&2 != 0, IP: bits&4 != 0}
 		o := testOptions(1)
@@ -45,7 +45,7 @@ func TestKeysOff(t *testing.T) {
 		to, why := last(ReasonIP, ReasonNoKey)
 		check("nothing", RoutingKeys{}, to, why, false)
 		if k.Cookie {
-			to, why = pinned, ReasonCookie
+			to, why = withAffinity, ReasonCookie
 		}
 		check("cookie", RoutingKeys{Cookie: cookie}, to, why, false)
 		if k.ClientID {
@@ -55,19 +55,19 @@ func TestKeysOff(t *testing.T) {
 
 		to, why = last(ReasonPageIP, ReasonPageNoKey)
 		if k.Cookie {
-			to, why = pinned, ReasonPageCookie
+			to, why = withAffinity, ReasonPageCookie
 		}
-		check("page with a cookie", RoutingKeys{Kind: KindPage, Cookie: cookie}, to, why, false)
+		check("page with a cookie", RoutingKeys{Kind: KindAppRequest, Cookie: cookie}, to, why, false)
 
 		to, why = last(ReasonPlacedIP, ReasonPlacedLoad)
 		check("upgrade", RoutingKeys{Upgrade: true}, to, why, k.Cookie)
 		if k.Cookie || k.ClientID {
-			to, why = nil, ReasonPlacedLoad // it can be pinned
+			to, why = nil, ReasonPlacedLoad // it can be bound by a cookie
 		}
 		check("handshake", RoutingKeys{Handshake: true}, to, why, k.Cookie)
 		check("handshake with an old clientId", RoutingKeys{Handshake: true, ClientID: id}, to, why, k.Cookie)
 		if k.Cookie {
-			to, why = pinned, ReasonCookie
+			to, why = withAffinity, ReasonCookie
 		}
 		check("handshake with a cookie", RoutingKeys{Handshake: true, Cookie: cookie}, to, why, false)
 	}
@@ -96,7 +96,7 @@ func FuzzForgedKeys(f *testing.F) {
 			Handshake: bits&1 != 0, Upgrade: bits&2 != 0, Faye: bits&4 != 0,
 		}
 		if bits&8 != 0 {
-			r.Kind = KindPage
+			r.Kind = KindAppRequest
 		}
 		s, o := testSnapshot(cs...), testOptions(uint64(bits))
 		o.keys = Keys{ClientID: bits&0x20 != 0, Cookie: bits&0x40 != 0, IP: bits&0x80 != 0}
@@ -113,7 +113,7 @@ func FuzzForgedKeys(f *testing.F) {
 			t.Errorf("to a comet in state %s: %+v", d.Comet.State(), d)
 		case d.Comet == nil && d.Owner == nil && d.Reason != ReasonNoComet && d.Reason != ReasonPageNoComet:
 			t.Errorf("nobody, for the reason %s", d.Reason)
-		case d.Owner != nil && (d.Owner.IsAlive() || r.Kind == KindPage || r.Handshake):
+		case d.Owner != nil && (d.Owner.IsAlive() || r.Kind == KindAppRequest || r.Handshake):
 			t.Errorf("answered for %s: %+v", d.Owner.State(), d)
 		case d.Comet != nil && r.Handshake && r.Kind == KindBayeux && d.Comet.Is(lifecycle.Draining):
 			t.Errorf("a session begins at one that drains: %+v", d)

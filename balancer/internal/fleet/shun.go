@@ -38,9 +38,9 @@ func (o *routeOptions) sessionRank(c *Comet) (rank int, weight uint64) {
 	return o.rankUnlessShunned(c, workSession, gradeErrors)
 }
 
-// newBrowserRank ranks a server as the home of this request's browser.
+// newBrowserRank ranks a server as the login server of this request's browser.
 func (o *routeOptions) newBrowserRank(c *Comet) (rank int, weight uint64) {
-	return o.rankUnlessShunned(c, workNewBrowser, gradePagesOnly)
+	return o.rankUnlessShunned(c, workNewBrowser, gradeAppOnly)
 }
 
 func (o *routeOptions) rankUnlessShunned(c *Comet, w work, ifShunned grade) (rank int, weight uint64) {

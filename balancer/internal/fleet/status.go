@@ -27,8 +27,8 @@ type Status struct {
 	Finding string
 	// FailsClients says that it keeps failing new sessions, although it is not avoided.
 	FailsClients bool
-	// FailsPages says that visitors get errors, although it passes its checks.
-	FailsPages bool
+	// FailsAppRequests says that visitors get errors, although it passes its checks.
+	FailsAppRequests bool
 	// Handshakes are the results of its recent handshakes, and HandshakeLatency is their median duration.
 	Handshakes       HandshakeCounts
 	HandshakeLatency time.Duration
@@ -56,8 +56,8 @@ func (f *Fleet) Status() []Status {
 			Comet: c, Label: c.label, Since: c.since, Reason: c.currentCause(), Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
 			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(),
 			Finding: c.finding(f.Snapshot()), FailsClients: f.judgeStreak(c).isCredible && !c.cond.Avoided,
-			FailsPages: c.assessment().failsPages && !c.FailsChecks() && !c.isMaintenancePage(),
-			Handshakes: c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
+			FailsAppRequests: c.assessment().failsAppRequests && !c.FailsChecks() && !c.isMaintenancePage(),
+			Handshakes:       c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
 		})
 		if f.isDeadName[c.dnsName] {
 			all[len(all)-1].DeadName = c.dnsName
@@ -91,9 +91,9 @@ var findings = map[grade]string{
 func (c *Comet) finding(s *Snapshot) string {
 	a := c.assessment()
 	switch {
-	case c.Is(lifecycle.Down) && c.hasPages() && s.isBestForItsUsers(c):
+	case c.Is(lifecycle.Down) && c.hasApplication() && s.isBestForItsUsers(c):
 		return "It still gets application requests, because no other server does them better."
-	case a.failsPages && a.grades[workSession].works():
+	case a.failsAppRequests && a.grades[workSession].works():
 		return "Its application requests get errors, but its Bayeux endpoint replies."
 	case a.isAvoided && !a.failsChecks: // the reason says it all
 		return ""

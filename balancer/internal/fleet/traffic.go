@@ -43,25 +43,25 @@ func (c *Comet) NoteFailed(k Kind) {
 	}
 }
 
-// ReportPage records whether a browser that asked for a whole page got a server error. Unlike other application requests, these
+// ReportAppRequest records whether a browser that asked for a whole page got a server error. Unlike other application requests, these
 // count also while the server passes its checks: once they have failed for several addresses in a row, visitors do not get in there.
-func (f *Fleet) ReportPage(c *Comet, r *RoutingKeys, hasFailed bool) {
+func (f *Fleet) ReportAppRequest(c *Comet, r *RoutingKeys, hasFailed bool) {
 	var hasChanged bool
 	if hasFailed {
-		hasChanged = c.pageFailures.add(reporter{ip: r.IP}, time.Now(), f.cfg.Settings().PassiveFailures, failureMemory)
+		hasChanged = c.appFailures.add(reporter{ip: r.IP}, time.Now(), f.cfg.Settings().PassiveFailures, failureMemory)
 		if hasChanged {
-			c.pagesFailedAt.Store(time.Now().UnixNano())
+			c.appFailedAt.Store(time.Now().UnixNano())
 		}
 	} else {
-		c.pageFailures.clear()
-		hasChanged = c.pagesFailedAt.Swap(0) != 0
+		c.appFailures.clear()
+		hasChanged = c.appFailedAt.Swap(0) != 0
 	}
 	if hasChanged {
 		f.update(func() { f.reassess(c) })
 	}
 }
 
-func (c *Comet) keepsFailingPages() bool { return isWithin(failureMemory, &c.pagesFailedAt) }
+func (c *Comet) keepsFailingAppRequests() bool { return isWithin(failureMemory, &c.appFailedAt) }
 
 // forgetTraffic is called when the checks show that the server has changed.
 func (c *Comet) forgetTraffic() {
@@ -69,7 +69,7 @@ func (c *Comet) forgetTraffic() {
 		c.traffic[k].servedAt.Store(0)
 		c.traffic[k].failedAt.Store(0)
 	}
-	c.pagesFailedAt.Store(0)
+	c.appFailedAt.Store(0)
 }
 
 // NoteBayeux records that the server has sent a Bayeux reply, or accepted a WebSocket at the Bayeux path.

@@ -54,9 +54,9 @@ func TestPagesGoToAServerWithErrorsRatherThanToASilentOne(t *testing.T) {
 		b.silent("c0:80")
 		b.fails("c1:80", responds(healthcheck.ServerError))
 		b.after(6 * time.Second)
-		b.comet("c1:80").NoteFailed(KindPage)
+		b.comet("c1:80").NoteFailed(KindAppRequest)
 		b.after(time.Second)
-		b.wantPagesAt("c1:80")
+		b.wantAppRequestsAt("c1:80")
 	})
 }
 
@@ -66,10 +66,10 @@ func TestNewBrowsersAreNotTiedToAServerThatFailsSessions(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.comet("c0:80").NoteFailed(KindBayeux)
-		b.serveFor("c0:80", KindPage, time.Second)
-		b.serveFor("c1:80", KindPage, time.Second)
-		b.wantPagesAt("c1:80")
-		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+		b.serveFor("c0:80", KindAppRequest, time.Second)
+		b.serveFor("c1:80", KindAppRequest, time.Second)
+		b.wantAppRequestsAt("c1:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c0:80")
 	})
 }
 
@@ -80,10 +80,10 @@ func TestRestartedServerKeepsItsUsersUntilTheyGetErrors(t *testing.T) {
 		b.failEverywhere(errRefused)
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.want("c0:80", lifecycle.Suspect)
-		b.serveFor("c1:80", KindPage, time.Second)
-		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
-		b.comet("c0:80").NoteFailed(KindPage)
+		b.serveFor("c1:80", KindAppRequest, time.Second)
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c0:80")
+		b.comet("c0:80").NoteFailed(KindAppRequest)
 		b.after(time.Second)
-		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
+		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c1:80")
 	})
 }

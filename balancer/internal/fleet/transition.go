@@ -35,7 +35,7 @@ func (f *Fleet) suspect(c *Comet, why lifecycle.Cause, detail zap.Field) {
 func (f *Fleet) ReportAnswer(c *Comet) {
 	c = c.Current()
 	c.NoteResponse()
-	isUnexpected := c.Is(lifecycle.Down) && c.assessment().grades[workPage] == gradeBarred
+	isUnexpected := c.Is(lifecycle.Down) && c.assessment().grades[workAppRequest] == gradeBarred
 	if isUnexpected {
 		c.checkNow()
 	}

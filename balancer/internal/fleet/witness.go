@@ -3,9 +3,10 @@ package fleet
 import (
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"go.uber.org/zap"
 )
 
 // Marking a server down ends its sessions, which helps only if their users have somewhere to go. A witness is a server that
@@ -79,7 +80,7 @@ func (f *Fleet) hasWitnesses(c *Comet) bool {
 	isHopeless := own.grades[workSession] != gradeUnproven && c.hasFailedEverybodyFor(quietFailureTime)
 	forSessions := false
 	sessionsMayWork := c.runs.endpoint.passes || own.grades[workSession].works()
-	forPages := !own.servesApplication || !sessionsMayWork
+	forAppRequests := !own.servesApplication || !sessionsMayWork
 	for _, w := range f.comets {
 		if w == c || w.runs.latestBegan.Before(c.evidence.since) {
 			continue
@@ -87,13 +88,13 @@ func (f *Fleet) hasWitnesses(c *Comet) bool {
 		other := w.assessment()
 		if w.outdoes(c) {
 			forSessions = forSessions || other.letsUsersIn
-			forPages = forPages || other.servesApplication
+			forAppRequests = forAppRequests || other.servesApplication
 		}
 		if isHopeless && other.letsUsersIn {
 			return true
 		}
 	}
-	return forSessions && forPages
+	return forSessions && forAppRequests
 }
 
 // outdoes reports whether the checks of c have gone better than those of a failing server for long enough.

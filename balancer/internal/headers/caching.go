@@ -14,7 +14,7 @@ func AcceptsHTML(h *fasthttp.RequestHeader) bool {
 	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && !bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
 }
 
-// Navigates reports whether a request is a GET of a top-level HTML page. In a frame, the browser may refuse the pin.
+// Navigates reports whether a request is a GET of a top-level HTML page. In a frame, the browser may refuse the affinity cookie.
 func Navigates(h *fasthttp.RequestHeader) bool {
 	destination := h.Peek("Sec-Fetch-Dest") // browsers send it only over HTTPS
 	return h.IsGet() && AcceptsHTML(h) && (len(destination) == 0 || string(destination) == "document")

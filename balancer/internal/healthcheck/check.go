@@ -35,7 +35,7 @@ const (
 	// policies, listeners and counters of the server see. A handshake that is denied is
 	// an answer.
 	Bayeux Kind = "bayeux"
-	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success. A comet without pages
+	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success. A comet without an application
 	// gets Connect then. If the page fails, the error is a [PageError].
 	HTTP Kind = "http"
 )
@@ -90,10 +90,10 @@ type Facts struct {
 	API     string     // the value of [endpoint.APIHeader]
 	Warning string     // the value of [endpoint.WarningHeader]
 
-	Bayeux     bool // the server has sent Bayeux replies
-	NeedsLogin bool // the Bayeux endpoint has asked for a login, or redirected
-	NoPages    bool // see [endpoint.PagesHeader]
-	NoEndpoint bool // see Settings.FindEndpoint
+	Bayeux        bool // the server has sent Bayeux replies
+	NeedsLogin    bool // the Bayeux endpoint has asked for a login, or redirected
+	NoApplication bool // see [endpoint.PagesHeader]
+	NoEndpoint    bool // see Settings.FindEndpoint
 }
 
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
@@ -113,7 +113,7 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 		defer probe.stop()
 		err = c.get(s.Page)
 	}
-	isJudgedByPage := s.Kind == HTTP && (err == nil || !c.NoPages) // else the page is meant for the servers beside this comet
+	isJudgedByPage := s.Kind == HTTP && (err == nil || !c.NoApplication) // else the page is meant for the servers beside this comet
 	switch {
 	case isJudgedByPage && err == nil:
 		c.addEndpointFacts(to, s)
@@ -276,7 +276,7 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 	c.API = resp.Header.Get(endpoint.APIHeader)
 	c.location = resp.Header.Get("Location")
 	c.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
-	c.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
+	c.NoApplication = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	c.cookies.store(resp.Cookies())
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err == nil {

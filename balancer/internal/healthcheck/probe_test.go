@@ -29,8 +29,8 @@ func TestProbeTellsAFailingPageFromADeadServer(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		const hangs = 0
 		for _, c := range []struct {
-			page, endpoint         int
-			wantPage, wantEndpoint Symptom
+			page, endpoint               int
+			wantAppRequest, wantEndpoint Symptom
 		}{
 			{503, 200, ServerError, NoSymptom},
 			{503, 401, ServerError, NoSymptom},
@@ -50,7 +50,7 @@ func TestProbeTellsAFailingPageFromADeadServer(t *testing.T) {
 				w.WriteHeader(status)
 				io.WriteString(w, `[{"channel":"/meta/connect","successful":false}]`)
 			})
-			if rec.Symptom != c.wantPage || rec.Endpoint != c.wantEndpoint || took > 2100*time.Millisecond {
+			if rec.Symptom != c.wantAppRequest || rec.Endpoint != c.wantEndpoint || took > 2100*time.Millisecond {
 				t.Errorf("%+v: got the symptoms %d and %d after %v", c, rec.Symptom, rec.Endpoint, took)
 			}
 		}

@@ -55,7 +55,7 @@ func RegisterCheck[T any](check func(T) error) {
 func Check(part any) error {
 	check := checks[reflect.TypeOf(part)]
 	if check == nil {
-		return fmt.Errorf("seam: %T has no consistency check", part)
+		return fmt.Errorf("testhook: %T has no consistency check", part)
 	}
 	return check(part)
 }

@@ -21,7 +21,7 @@ func (s *Show) pinNewBrowser(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	if len(comets) > 0 {
-		s.setPinCookie(ctx, emptiestComet(comets, int(s.pinned.Add(1)-1)))
+		s.setAffinityCookie(ctx, emptiestComet(comets, int(s.pinned.Add(1)-1)))
 	}
 }
 
@@ -84,11 +84,11 @@ func (s *Show) moveBrowser(ctx *fasthttp.RequestCtx, from string) {
 		writeError(ctx, "no other comet is healthy", fasthttp.StatusConflict)
 		return
 	}
-	s.setPinCookie(ctx, others[rand.IntN(len(others))].Name)
+	s.setAffinityCookie(ctx, others[rand.IntN(len(others))].Name)
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 
-func (s *Show) setPinCookie(ctx *fasthttp.RequestCtx, name string) {
+func (s *Show) setAffinityCookie(ctx *fasthttp.RequestCtx, name string) {
 	value := sticky.NewCookie(sticky.NameTag(name))
 	ctx.Response.Header.Add(fasthttp.HeaderSetCookie, s.cookie.SetCookie(value))
 }
