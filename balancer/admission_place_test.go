@@ -124,6 +124,28 @@ func TestSubscribesGoBeforeFurtherHandshakes(t *testing.T) {
 	})
 }
 
+// A denial is about the client, so that clients with bad logins must not slow the others.
+func TestErrorsLowerTheHandshakeLimitAndDenialsDoNot(t *testing.T) {
+	for name, status := range map[string]int{"errors": http.StatusInternalServerError, "denials": http.StatusOK} {
+		t.Run(name, func(t *testing.T) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+					w.WriteHeader(status)
+					io.WriteString(w, `[{"id":"1","channel":"/meta/handshake","successful":false,"error":"403::handshake_denied"}]`)
+				}))
+				before := b.scrape("comet_handshake_limit")
+				for i := range 4 {
+					b.post(handshakeMessage, fromClient(i))
+				}
+				if after, wantsLower := b.scrape("comet_handshake_limit"), status != http.StatusOK; (after < before) != wantsLower {
+					t.Errorf("the limit went from %v to %v; want it lower: %t", before, after, wantsLower)
+				}
+			})
+		})
+	}
+}
+
 // holdPolls has n clients poll at a server that holds their polls, until the server dies.
 func holdPolls(t *testing.T, cfg Config, n int) (b *testBalancer, kill func()) {
 	t.Helper()
@@ -175,6 +197,50 @@ func TestOnlyLostSessionsReturnBeyondTheDefaultRate(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClientsThatNeverReturnedAreNotExpectedAfterTheNextDeath(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	a := newAdmission(func() time.Time { return now })
+	a.expectReturns(100)
+	now = now.Add(returnTime)
+	a.expectReturns(2)
+	a.expectReturns(1)
+	admitted := 0
+	for admitted < 1000 && a.takeReturn(new(DefaultConfig())) {
+		admitted++
+	}
+	if admitted != 3 {
+		t.Errorf("%d were admitted as returning, want 3", admitted)
+	}
+}
+
+func TestReturningClientThatFindsNoPlaceIsExpectedAgain(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		const clients = 20
+		c := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(time.Second)
+			answerOK(w, r)
+		})
+		cfg := crowdConfig()
+		cfg.HandshakeWait = 100 * time.Millisecond
+		b := startWithComets(t, cfg, c)
+		b.admission.expectReturns(clients)
+		var all sync.WaitGroup
+		for i := range clients {
+			all.Go(func() { b.post(handshakeMessage, fromClient(i)) })
+		}
+		all.Wait()
+		expected := 0
+		for expected <= clients && b.admission.takeReturn(&cfg) {
+			expected++
+		}
+		if refused := clients - c.requests(); refused == 0 || expected != refused {
+			t.Errorf("%d are still expected, want the %d that were refused", expected, refused)
+		}
+	})
 }
 
 // This also runs on real sockets, where the handshakes wait in the event loops.

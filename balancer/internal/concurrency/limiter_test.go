@@ -212,6 +212,21 @@ func TestOneClientCannotLowerTheLimit(t *testing.T) {
 	})
 }
 
+func TestOneClientCannotLowerTheLimitFurtherAfterOthersHadErrors(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		for address := range uint64(3) {
+			l.Reserve(Handshake, address).End(Failed)
+		}
+		want := l.Status().Limit
+		for range 100 {
+			l.Reserve(Handshake, 0).End(Failed)
+		}
+		if got := l.Status().Limit; got != want {
+			t.Errorf("the limit is %d, want %d", got, want)
+		}
+	})
+}
+
 func TestOneClientCannotHoldAllPlaces(t *testing.T) {
 	run(t, func(t *testing.T, l *Limiter) {
 		var hanging []*Place
