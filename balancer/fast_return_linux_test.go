@@ -9,6 +9,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -53,15 +54,19 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 	}
 	b.admission.expectReturns(returningClients)
 	victim.kill()
-	for _, conn := range conns {
+	b.untilState(victim, lifecycle.Down) // until then, a handshake may be routed to it
+	last := len(conns) - 1
+	for i, conn := range conns {
 		readReply(t, conn)
+		if i == last { // it must be among those that wait
+			b.until("there is a queue", func() bool { return backendOf(b.comet(survivor)).handshakes.Status().Waiting > 0 })
+		}
 		writeSocket(t, conn, "3", "/meta/handshake", "")
 	}
 	b.awaitQueue(survivor, "moved")
-	last := len(conns) - 1
 	conns[last].Close()
 	b.until("the one that has left is forgotten", func() bool {
-		return backendOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last || survivor.requests() == returningClients
+		return backendOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last
 	})
 	open()
 	for _, conn := range conns[:last] {
