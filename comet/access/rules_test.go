@@ -191,7 +191,7 @@ func TestRulesAsTheyAreSaved(t *testing.T) {
 
 // The rules that the documentation shows are right, and do what it says of them.
 func TestRulesOfTheDocumentation(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference/channel-rules.md")
+	text, err := os.ReadFile("../../docs/reference/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
