@@ -40,10 +40,10 @@ func TestEachAlertIsTestedAndExplained(t *testing.T) {
 	}
 }
 
-// promtool's series are made up, so it cannot notice a wrong name. Other tests keep docs/reference/metrics.md true.
+// promtool's series are made up, so it cannot notice a wrong name. Other tests keep the pages on metrics and reasons true.
 func TestQueriesUseWhatExists(t *testing.T) {
 	t.Parallel()
-	page := read(t, "../../docs/reference/metrics.md")
+	page := read(t, "../../docs/reference/metrics.md") + read(t, "../../docs/reference/reasons.md")
 	selector := regexp.MustCompile(`(halley_\w+?)(?:_bucket)?\b(\{[^}]*\})?`)
 	for _, file := range []string{"prometheus/alerts.yaml", "grafana/halley.json"} {
 		for _, found := range selector.FindAllStringSubmatch(read(t, folder+file), -1) {

@@ -75,12 +75,18 @@ func TestRequestsInTransitDuringMoves(t *testing.T) {
 // changeSubscriptions subscribes and unsubscribes until ctx ends. A change that fails must cost the session, because
 // CometD's and Faye's clients would not repeat it otherwise.
 func (s *scene) changeSubscriptions(ctx context.Context, c *client.Client) {
-	for isOn := false; ctx.Err() == nil; isOn = !isOn {
+	subscribed := "" // the session that has the subscription; another would be refused its unsubscribe
+	for ctx.Err() == nil {
 		id, change := c.ClientID(), c.Subscribe
+		isOn := id != "" && id == subscribed
 		if isOn {
 			change = c.Unsubscribe
 		}
 		err := change(s.Context(), "/quiet")
+		subscribed = ""
+		if !isOn && err == nil {
+			subscribed = id
+		}
 		for deadline := time.Now().Add(proc.Patience); err != nil && id != "" && c.ClientID() == id; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				s.Errorf("the session goes on, although a change of its subscriptions has failed: %v", err)

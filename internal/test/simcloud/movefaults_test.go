@@ -36,8 +36,11 @@ type disturbedMove struct {
 // forEachMoment runs a scenario for each kind of client, way of leaving and moment of the move, or for a sample of them.
 func forEachMoment(t *testing.T, scenario func(*disturbedMove)) {
 	stride := testenv.Rounds(61, 7) // a prime, so that the sample varies in all three
-	if os.Getenv("HALLEY_SEED") != "" {
+	switch {
+	case os.Getenv("HALLEY_SEED") != "":
 		stride = 1
+	case testenv.Race: // the larger sample would take minutes
+		stride = 61
 	}
 	n := 0
 	for _, kind := range clientKinds {
