@@ -19,7 +19,7 @@
 //
 // And their latencies, in short windows that alternate:
 //
-//	HALLEY_LATENCY=5 go test -tags e2e ./e2e/bench -run 'TestLatency$' -v -timeout 30m
+//	HALLEY_LATENCY=3 go test -tags e2e ./e2e/bench -run 'TestLatency$' -v -timeout 30m
 //
 // And what subscribers that behave like Halley's browser client cost a comet and a balancer:
 //
