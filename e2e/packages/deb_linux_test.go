@@ -45,7 +45,7 @@ func checkDeb(t *testing.T) {
 	sh.run(`for p in balancer comet; do runuser -u halley -- /usr/bin/$p config --check /etc/halley/$p.yaml; done`)
 	const enabled = `find /etc/systemd/system -name 'halley-*' | wc -l`
 	sh.expect(enabled, "0")
-	t.Run("README", runBalancingExample)
+	t.Run("balancing", runBalancingExample)
 
 	sh.run(`systemctl enable halley-comet; cd /etc/halley; echo 'place: ip' >>balancer.yaml; echo HALLEY_ADMIN_TOKEN=mine >secrets.env`)
 	const settings = `id halley; cat /etc/halley/{balancer.yaml,secrets.env}`
