@@ -1,0 +1,113 @@
+package balancer
+
+import (
+	"errors"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
+	"github.com/halleycomet/halley/internal/net/panicguard"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+)
+
+// This file serves a WebSocket in its event loop while it has no comet.
+
+// becomeDetached puts the connection in the state clientDetached and sends the frames in last. If ends is set,
+// nothing is sent after them.
+func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
+	c.state, c.detached, c.closeAfterWrite = clientDetached, s, ends
+	c.loop.events.Timeouts(detachedTimeout).Set(&c.sock)
+	c.writeFrames(last)
+	if c.loop.stopping {
+		c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
+	}
+	if c.awaitsProbe() {
+		c.requestProbe()
+	}
+}
+
+// serveDetached is called when the socket is readable or writable.
+func (c *fastConn) serveDetached() {
+	defer panicguard.RecoverMarked(c.handlePanic)
+	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
+		if s := c.detached; len(s.moving.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
+			c.detached = nil
+			c.handOverSocket(s)
+			return
+		}
+		p := c.loop.events.Scratch()
+		n, err := c.sock.Read(p)
+		switch {
+		case errors.Is(err, eventloop.ErrAgain):
+			return
+		case err != nil:
+			c.close()
+			return
+		case !c.closeAfterWrite:
+			c.handleFrames(p[:n])
+		}
+	}
+}
+
+// handleFrames answers the client's messages, or saves them to be sent to a comet.
+func (c *fastConn) handleFrames(p []byte) {
+	s := c.detached
+	a := s.dialogue.AnswerWithoutComet(p, s.replyWithoutComet)
+	c.sock.Spend(a.Work)
+	switch {
+	case a.Ended == wssession.ClientClosed:
+		c.closeAfterWrite = true
+		c.writeFrames(a.Frames)
+	case a.Ended == wssession.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
+		c.writeFrames(a.Frames)
+		c.closeDetached(wsframe.Restart, closedRefused)
+	default:
+		s.moving.waitingFrames = a.ForComet
+		c.sock.PushBack(p[a.Read:])
+		c.writeFrames(a.Frames)
+	}
+}
+
+// writeFrames sends frames after any buffered output. It reports whether everything was written.
+func (c *fastConn) writeFrames(frames []byte) bool {
+	c.answer = append(c.answer, frames...)
+	if len(c.answer) == 0 && !c.writeBlocked {
+		return true
+	}
+	n, err := c.sock.Write(c.answer)
+	c.answer, c.writeBlocked = c.answer[n:], errors.Is(err, eventloop.ErrAgain)
+	switch {
+	case c.writeBlocked:
+		return false // detachedTimeout limits the wait
+	case err != nil:
+		c.answer = nil
+		c.close()
+		return false
+	}
+	c.answer = nil
+	if c.closeAfterWrite {
+		_ = c.sock.CloseWrite() // fails when the client has gone
+		c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
+	}
+	return true
+}
+
+// closeDetached closes the WebSocket.
+func (c *fastConn) closeDetached(code wsframe.Code, why string) {
+	if c.closeAfterWrite || c.state != clientDetached {
+		return
+	}
+	c.closeAfterWrite = true
+	c.loop.b.metrics.closedTunnels.WithLabelValues(why).Inc()
+	c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
+	c.writeFrames(wsframe.CloseFrame(code))
+}
+
+// handleDetachedTimeout is called when the client has been silent for too long, or is not reading.
+func (c *fastConn) handleDetachedTimeout() {
+	if c.closeAfterWrite || c.writeBlocked {
+		c.close()
+		return
+	}
+	c.closeDetached(wsframe.Restart, closedSilent)
+}
