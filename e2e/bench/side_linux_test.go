@@ -4,9 +4,7 @@ package bench
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -24,17 +22,7 @@ func TestSideBySide(t *testing.T) {
 	if pairs == 0 {
 		t.Skipf("skipped: %s is not set", sideVar)
 	}
-	kinds := sideKinds
-	if names := os.Getenv(rowsVar); names != "" {
-		kinds = nil
-		for name := range strings.SplitSeq(names, ",") {
-			at := slices.IndexFunc(sideKinds, func(k sideKind) bool { return k.name == name })
-			if at < 0 {
-				t.Fatalf("%s: no row is called %q", rowsVar, name)
-			}
-			kinds = append(kinds, sideKinds[at])
-		}
-	}
+	kinds := chooseRows(t, rowsVar, sideKinds, func(k sideKind) string { return k.name })
 	part := max(1, number(t, partVar, 1))
 	all := proxies(t, ".")
 	tab := newSideTable(all)

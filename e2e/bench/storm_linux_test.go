@@ -4,9 +4,7 @@ package bench
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -58,17 +56,7 @@ func TestStorm(t *testing.T) {
 	if rounds == 0 {
 		t.Skipf("skipped: %s is not set", stormVar)
 	}
-	chosen := storms
-	if names := os.Getenv(stormRowsVar); names != "" {
-		chosen = nil
-		for name := range strings.SplitSeq(names, ",") {
-			at := slices.IndexFunc(storms, func(s storm) bool { return s.name == name })
-			if at < 0 {
-				t.Fatalf("%s: no row is called %q", stormRowsVar, name)
-			}
-			chosen = append(chosen, storms[at])
-		}
-	}
+	chosen := chooseRows(t, stormRowsVar, storms, func(s storm) string { return s.name })
 	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, measureStorms(t, rounds, chosen))
 }
 
