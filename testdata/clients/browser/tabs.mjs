@@ -55,10 +55,21 @@ async function open(browser, c) {
   const page = await (await jars.get(jar)).newPage();
   page.on('pageerror', (error) => tell(c.tab, 'pageerror', { error: String(error) }));
   page.on('console', (message) => process.stderr.write(`${c.tab}: ${message.text()}\n`));
-  await page.exposeFunction('tell', (event, fields) => tell(c.tab, event, fields));
+  await page.exposeFunction('tellAll', (events) => events.forEach(({ event, fields }) => tell(c.tab, event, fields)));
   const tab = { page, options: c };
   await load(tab);
   return tab;
+}
+
+// startClient runs in the page. A call to this program costs far more than a message does, so the events that happen during
+// one call go together in the next. window.told resolves when all events so far have been printed.
+function startClient(options) {
+  const waiting = [];
+  window.told = Promise.resolve();
+  window.commands = module.exports(window.library, options, (event, fields) => {
+    waiting.push({ event, fields: { ...fields, at: Date.now() } });
+    if (waiting.length === 1) window.told = window.told.then(() => window.tellAll(waiting.splice(0)));
+  });
 }
 
 // load brings the page of a client, and starts it.
@@ -70,7 +81,7 @@ async function load({ page, options }) {
   // While anything is routed, Playwright answers preflights itself.
   await page.unrouteAll();
   if (options.resume) await page.addScriptTag({ url: `${options.url}/halley.js` });
-  await page.evaluate((c) => { window.commands = module.exports(window.library, c, window.tell); }, options);
+  await page.evaluate(startClient, options);
 }
 
 // A page that came from no server counts as one from far away, to which Chromium denies what is near. Tabs of
@@ -82,6 +93,7 @@ async function obey(tab, c) {
   switch (c.cmd) {
     case 'leave':
       if (tab.options.reload) await tab.page.evaluate(() => { window.commands.reload(); });
+      await tab.page.evaluate(() => window.told);
       await tab.page.goto('about:blank');
       tell(c.tab, 'left');
       break;
