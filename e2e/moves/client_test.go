@@ -36,11 +36,17 @@ func served(c *peer.Client, mark int) (at time.Time, yes bool) {
 }
 
 // closed tells how a client's connection ended since a mark, if one did. A connect that was answered, and refused, is no
-// such end, nor is a socket that the client has closed by itself.
+// such end.
+//
+// Faye's client gives its socket up when it is told to handshake, so only what comes before that counts. Its change to a new
+// socket can fail in several ways with any server. For example, CometD answers its held poll with the status 500.
 func closed(c *peer.Client, mark int) string {
-	events := c.All()[mark:]
-	for i, e := range events {
-		if e.Event == "broken" && !strings.HasPrefix(e.Error, "402:") && !peer.ClosedItself(events[:i+1]) {
+	for _, e := range c.All()[mark:] {
+		isToldToHandshake := e.Event == "broken" && strings.HasPrefix(e.Error, "402:")
+		switch {
+		case isToldToHandshake && c.Project == "faye":
+			return ""
+		case e.Event == "broken" && !isToldToHandshake:
 			return e.Error
 		}
 	}
@@ -101,7 +107,7 @@ func story(c *peer.Client, mark int, since time.Time) string {
 			continue
 		}
 		last = e.Event
-		fmt.Fprintf(&b, "\n\t%6d ms  %s %s %.150s %s", time.UnixMilli(e.At).Sub(since).Milliseconds(), e.Event, e.Channel, e.Error, e.Advice)
+		fmt.Fprintf(&b, "\n\t%6d ms  %s %s %.150s %s %s", time.UnixMilli(e.At).Sub(since).Milliseconds(), e.Event, e.Channel, e.Error, e.Advice, e.Ext)
 	}
 	return b.String()
 }

@@ -79,14 +79,20 @@ func (h hosts) enter(t *testing.T, url string) []*peer.Client {
 	for _, c := range all {
 		c.Connected(proc.Patience, 0)
 		c.Subscribed(proc.Patience, 0, news)
-		proc.Until(t, proc.Patience, c.Name+" uses its WebSocket", func() error { // Faye does when that is open
-			if got := c.Transport(); got != peer.WebSocket {
-				return errors.New(got)
-			}
-			return nil
-		})
+		usesWebSocket(t, c)
 	}
 	return all
+}
+
+// usesWebSocket waits until a client does. Faye's client begins each session over HTTP, and changes when its socket is open.
+func usesWebSocket(t *testing.T, c *peer.Client) {
+	t.Helper()
+	proc.Until(t, proc.Patience, c.Name+" uses its WebSocket", func() error {
+		if got := c.Transport(); got != peer.WebSocket {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
 
 // hears waits until a client hears itself. What it publishes while it has no session may be lost without a word.
@@ -124,9 +130,7 @@ func outlive(t *testing.T, all []*peer.Client, how string, end func()) {
 		if why := closed(c, before[c]); why != "" {
 			t.Errorf("the socket of %s was closed when its server was %s (%s):%s", c.Name, how, why, story(c, before[c], at))
 		}
-		if got := c.Transport(); got != peer.WebSocket {
-			t.Errorf("%s uses %s after its server was %s", c.Name, got, how)
-		}
+		usesWebSocket(t, c)
 	}
 }
 

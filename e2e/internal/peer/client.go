@@ -19,6 +19,8 @@ const (
 type Client struct {
 	// Name tells it apart in logs.
 	Name string
+	// Project is its library, as in [Options].
+	Project string
 	events
 	tb   testing.TB
 	send func(line string) error
@@ -70,7 +72,7 @@ func (o Options) Name() string {
 // Start starts a client in a process of its own. It handshakes by itself.
 func Start(tb testing.TB, o Options) *Client {
 	tb.Helper()
-	c := &Client{Name: o.Name(), tb: tb}
+	c := &Client{Name: o.Name(), Project: o.Project, tb: tb}
 	s := program(dir(tb, o.Project), o.Project, o.Authority)
 	s.Name, s.OnLine = c.Name, c.line
 	s.Args = append(s.Args, "--url", o.URL, "--transport", o.Transport)

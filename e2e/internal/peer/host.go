@@ -100,7 +100,7 @@ func Trusting(tb testing.TB, certificates ...string) (flags []string) {
 func (h *Host) Open(tb testing.TB, o Options) *Client {
 	tb.Helper()
 	dir(tb, o.Project)
-	c := &Client{Name: o.Name(), tb: tb}
+	c := &Client{Name: o.Name(), Project: o.Project, tb: tb}
 	h.mu.Lock()
 	id := fmt.Sprintf("%d %s", len(h.tabs)+1, c.Name)
 	h.tabs[id] = c
