@@ -24,7 +24,7 @@ logged() { "$@" 2>&1 | tee -a "$logs/$name"; }
 # which begin with "--- name ---" (e2e/internal/proc).
 summary() {
 	awk '
-		/^ *--- FAIL: |^panic: |^fatal error: |^WARNING: DATA RACE|^# / { left = 9 }
+		/^ *--- FAIL: |^panic: |^fatal error: |^WARNING: DATA RACE|^# / { left = 25 }
 		/^FAIL\t/ { left = 1 }
 		/^(ok  |\?   )\t|^(FAIL|PASS)$|\.go:[0-9]+: --- .* ---$/ { left = 0 }
 		left > 0 { print substr($0, 1, 300); left-- }
@@ -46,6 +46,6 @@ report() {
 			printf '\n%s:\n' "$name"
 			summary "$logs/$name"
 		fi
-	done | head -n 60
+	done | head -n 100
 	return 1
 }

@@ -27,6 +27,7 @@ type scene struct {
 	*testing.T
 	cloud         *cloud.Cloud
 	comets        []*cloud.Comet
+	started       []*cloud.Comet // also those that others have replaced
 	front         *cloud.Balancer
 	door          *cut.Proxy
 	others        sync.WaitGroup
@@ -56,12 +57,17 @@ func openScene(s *scene, n int, flags ...string) *scene {
 func (s *scene) add(n int) {
 	s.Helper()
 	for range n {
-		s.comets = append(s.comets, s.cloud.Comet(fmt.Sprint("comet-", len(s.comets)+1), s.movesFlag()))
+		s.comets = append(s.comets, s.startComet(fmt.Sprint("comet-", len(s.comets)+1)))
 	}
 	s.cloud.Linked(s.living()...)
 }
 
-func (s *scene) movesFlag() string { return fmt.Sprint("--move-sessions=", s.movesSessions) }
+func (s *scene) startComet(name string, flags ...string) *cloud.Comet {
+	s.Helper()
+	m := s.cloud.Comet(name, append(flags, fmt.Sprint("--move-sessions=", s.movesSessions))...)
+	s.started = append(s.started, m)
+	return m
+}
 
 // living are the comets that have not ended.
 func (s *scene) living() []*cloud.Comet {
@@ -72,7 +78,7 @@ func (s *scene) living() []*cloud.Comet {
 func (s *scene) again(numbers ...int) {
 	s.Helper()
 	for _, i := range numbers {
-		s.comets[i] = s.cloud.Comet(s.comets[i].Name, "--listen", s.comets[i].Listen, s.movesFlag())
+		s.comets[i] = s.startComet(s.comets[i].Name, "--listen", s.comets[i].Listen)
 	}
 	s.cloud.Linked(s.living()...)
 	s.covered()

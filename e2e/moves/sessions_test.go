@@ -5,6 +5,7 @@ package moves
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -42,7 +43,7 @@ func TestSessionsContinue(t *testing.T) {
 		speakers[i] = s.startSpeaker(s.comets[i])
 		spoken = append(spoken, speakers[i])
 	}
-	// The comets publish only during each step, because a browser cannot report its messages as fast as it gets them.
+	// The comets publish only during each step, so that it ends with a known set of messages.
 	during := func(step string, do func()) {
 		t.Helper()
 		for i := range s.comets {
@@ -52,11 +53,12 @@ func TestSessionsContinue(t *testing.T) {
 		for _, p := range speakers {
 			p.stop()
 		}
+		var broken error
 		for _, l := range listeners {
-			l.expect(t, step, spoken)
+			broken = errors.Join(broken, l.check(t, step, spoken))
 		}
-		if t.Failed() {
-			t.FailNow()
+		if broken != nil {
+			t.Fatalf("after %s, the programs have logged:\n%s%v", step, s.troubles(), broken)
 		}
 	}
 
@@ -86,6 +88,22 @@ func TestSessionsContinue(t *testing.T) {
 	if n := s.comets[2].Counter("halley_comet_moves_total", `direction="out"`, `result="continued"`); int(n) < len(listeners)/3 {
 		t.Errorf("the rebalancing has moved only %v of %d sessions", n, len(listeners))
 	}
+}
+
+// troubles returns the lines of the programs' logs that can explain why a session was lost.
+func (s *scene) troubles() string {
+	logs := s.front.Log()
+	for _, m := range s.started {
+		logs += m.Log()
+	}
+	var found strings.Builder
+	for line := range strings.Lines(logs) {
+		isWarning := strings.Contains(line, `"level":"warn"`) && !strings.Contains(line, "could not join yet") // a former comet
+		if isWarning || strings.Contains(line, `"sessions moved"`) {
+			found.WriteString(line)
+		}
+	}
+	return found.String()
 }
 
 // runCommand runs a command of the balancer's program against the scene's balancer, and returns what it prints.
@@ -198,8 +216,8 @@ func (s *scene) startSpeaker(at *cloud.Comet) *speaker {
 	return p
 }
 
-// expect waits until the listener has all that has been published by now, and checks the rule.
-func (l listener) expect(t *testing.T, after string, speakers []*speaker) {
+// check waits until the listener has all that has been published by now. It returns how the rule was broken, if it was.
+func (l listener) check(t *testing.T, after string, speakers []*speaker) error {
 	t.Helper()
 	want := map[string]int{}
 	for _, p := range speakers {
@@ -225,6 +243,7 @@ func (l listener) expect(t *testing.T, after string, speakers []*speaker) {
 		return nil
 	})
 	if broken != nil {
-		t.Errorf("%s, after %s: %v%s", l.name, after, broken, l.story())
+		return fmt.Errorf("%s: %w%s", l.name, broken, l.story())
 	}
+	return nil
 }

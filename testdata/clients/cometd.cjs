@@ -101,7 +101,7 @@ module.exports = function (library, opts, emit) {
         if (now !== connected || !now) {
             connected = now;
             emit(now ? 'connected' : 'broken', {clientId: cometd.getClientId(), transport: transport(),
-                error: reason(reply), advice: reply.advice});
+                error: reason(reply), advice: reply.advice, ext: reply.ext});
         }
     });
 
