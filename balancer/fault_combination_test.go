@@ -297,8 +297,8 @@ func TestDrainNeedsAServerThatLetsUsersIn(t *testing.T) {
 		s := newSite(t, twoApplications, nil)
 		drained, sick := s.servers[0], s.servers[1]
 		sick.begin(faultHandshakes)
-		ended := make(chan time.Time, 30)
-		for _, u := range s.usersAt(drained, cap(ended)) {
+		ended := make(chan time.Time, 5)
+		for _, u := range s.usersAt(drained, 30)[:cap(ended)] { // the others only meet the fault, since polls are costly here
 			s.users.Go(func() {
 				for s.ctx.Err() == nil && !u.poll() {
 				}
