@@ -16,14 +16,12 @@ race_tools='/(e2e|examples|internal/crowd)(/|$)'
 race_product() { race $(go list ./... | grep -vE "$race_tools"); }
 race_others() { race $(go list ./... | grep -E "$race_tools"); }
 
-# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets, plain and over TLS. The other
-# packages that have more to test in a thorough run go with the first.
+# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets: over TLS here, and plain in the stage
+# race. The other packages that have more to test in a thorough run go with them.
 sockets() {
-	local packages status=0
+	local packages
 	packages=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '') || return 1
-	thoroughly $packages || status=1
-	HALLEY_TEST_TLS=on thoroughly ./balancer || status=1
-	return $status
+	HALLEY_TEST_TLS=on thoroughly $packages
 }
 
 portable() {

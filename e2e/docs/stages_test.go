@@ -24,7 +24,7 @@ func TestStagesUseRealSockets(t *testing.T) {
 	dir := t.TempDir()
 	recorder := `#!/bin/sh
 [ "$1" = test ] || exec "` + goTool + `" "$@"
-case "$* " in *"/balancer "*) echo "recorded $HALLEY_TEST_THOROUGH,$HALLEY_TEST_TLS" ;; esac
+case "$* " in *" ./balancer "* | *"/halley/balancer "*) echo "recorded $HALLEY_TEST_THOROUGH,$HALLEY_TEST_TLS" ;; esac
 `
 	if err := os.WriteFile(filepath.Join(dir, "go"), []byte(recorder), 0o700); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ case "$* " in *"/balancer "*) echo "recorded $HALLEY_TEST_THOROUGH,$HALLEY_TEST_
 			got = append(got, variables)
 		}
 	}
-	if want := []string{"on,", "on,on", "on,"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"on,on", "on,"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("the balancer is tested with HALLEY_TEST_THOROUGH and HALLEY_TEST_TLS as in %q, want %q: %v\n%s", got, want, err, out)
 	}
 }
