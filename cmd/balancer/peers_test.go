@@ -63,21 +63,25 @@ func TestDrainReachesSuccessorAndPeer(t *testing.T) {
 		file := filepath.Join(dir, name)
 		c = start(t, unhurried, append(append(more, "--name", name, "--port-file", file), common...)...)
 		ports := awaitPorts(t, c, file)
-		await(t, name+" is ready", func() bool { return status(t, "http://"+ports.Admin+"/readyz") == http.StatusOK })
 		return c, ports.Admin, ports.Gossip
+	}
+	awaitReady := func(admin string) {
+		await(t, "the balancer is ready", func() bool { return status(t, "http://"+admin+"/readyz") == http.StatusOK })
 	}
 	isDrained := func(admin string) bool { return strings.Contains(get(t, "http://"+admin+"/comets"), `"drains"`) }
 
 	old, admin, _ := launch("old", "--handover-socket", socket)
+	awaitReady(admin)
 	if got, _, said := runProgram(t, nil, "drain", "--force", drained, "--admin", admin); got != 0 {
 		t.Fatal(said)
 	}
 	_, _, gossip := launch("next", "--handover-socket", socket)
 	old.wait(t)
+	awaitReady(admin)
 	if !isDrained(admin) {
 		t.Fatal("the handover has lost the drain")
 	}
-	peer, peerAdmin, _ := launch("peer", "--join", gossip)
+	peer, peerAdmin, _ := launch("peer", "--join", gossip) // It is not ready for long, because its only server drains.
 	await(t, "the peer has the drain", func() bool { return isDrained(peerAdmin) })
 	peer.end(t) // If both left at once, each might wait in vain for the other to hear its goodbye.
 }
