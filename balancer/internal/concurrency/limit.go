@@ -39,7 +39,7 @@ type sample struct {
 	step    Step
 	address uint64
 	latency time.Duration
-	isReply bool // otherwise it is an error, or the deadline has passed
+	isReply bool // otherwise it is an error, or the reply is still to come
 	isCalm  bool // almost nothing else was in progress, so a lower limit would not have made it faster
 }
 
@@ -54,6 +54,12 @@ type limit struct {
 
 func (l *limit) places() int { return int(initialLimit + l.change) }
 
+// tolerated is the longest latency that is not slow.
+func (l *limit) tolerated(step Step) time.Duration {
+	baseline := l.calm[step].upperThird()
+	return baseline + min(baseline+jitter, maxQueueing)
+}
+
 // adapt changes the limit by a sample. mayGrow reports whether more places would be used, and for this step.
 func (l *limit) adapt(s sample, mayGrow bool) {
 	calm, recent := &l.calm[s.step], &l.recent[s.step]
@@ -66,8 +72,7 @@ func (l *limit) adapt(s sample, mayGrow bool) {
 	if s.step != Subscribe && s.step != denial {
 		l.lastStep = s.step
 	}
-	baseline := calm.upperThird()
-	tolerated := baseline + min(baseline+jitter, maxQueueing)
+	tolerated := l.tolerated(s.step)
 	switch areMostSlow := recent.median() > tolerated; {
 	case s.latency <= tolerated:
 		if mayGrow && !areMostSlow {

@@ -27,6 +27,7 @@ type Limiter struct {
 	clients      map[uint64]*client // those that hold a place or wait for one
 	turns        list.List          // of *client: those that wait and may hold another place, in the order of their turns
 	held         list.List          // of *Place, oldest first
+	overdue      list.List          // of *Place, oldest first: those past the deadline that have not counted as slow yet
 	waiting      int
 	inProgress   [numSteps]int // including requests that are past the deadline
 	addressesAt  [numSteps]int // that hold places, by the step of their first one
@@ -109,12 +110,27 @@ func (l *Limiter) lock() time.Time {
 	now := time.Now()
 	for oldest := l.oldest(); oldest != nil && now.Sub(oldest.began) >= Deadline; oldest = l.oldest() {
 		l.release(oldest, overdue)
-		l.limit.adapt(sample{step: oldest.step, address: oldest.client.address, latency: Deadline}, false)
+		oldest.at = l.overdue.PushBack(oldest)
 	}
+	l.countSlowRequests(now)
 	if now.Sub(l.lastAdmitted) > 2*Deadline {
 		l.nextSteps.Store(0)
 	}
 	return now
+}
+
+// countSlowRequests lowers the limit for overdue requests without waiting for their replies. If the server's baseline is near
+// the deadline or above it, a request is overdue for a while before it is slow.
+func (l *Limiter) countSlowRequests(now time.Time) {
+	for l.overdue.Len() > 0 {
+		p := l.overdue.Front().Value.(*Place)
+		latency := now.Sub(p.began)
+		if latency <= l.limit.tolerated(p.step) {
+			return
+		}
+		l.overdue.Remove(p.at)
+		l.limit.adapt(sample{step: p.step, address: p.client.address, latency: latency}, false)
+	}
 }
 
 // unlock gives out the free places, releases the lock, and wakes those whose wait has ended.
@@ -160,13 +176,13 @@ func (l *Limiter) mayGrowFor(p *Place) bool {
 	return l.waiting > 0 && others[p.step]+1 >= slices.Max(others[:])
 }
 
-// isCalm reports whether about as few requests are in progress as the lowest limit allows. If replies come later than the
-// deadline, that includes some whose places have been freed.
-func (l *Limiter) isCalm(step Step) bool {
-	if l.limit.places() == minLimit {
-		return l.inProgress[step] <= initialLimit
-	}
-	return l.inProgress[step] <= minLimit
+// wasCalm reports whether a request that is ending has had about as few others beside it as the lowest limit allows. If
+// replies come later than the deadline, that includes some whose places have been freed. But if their number has fallen, the
+// server was working off a backlog, in which the request had to wait.
+func (l *Limiter) wasCalm(p *Place) bool {
+	before, after := p.inProgressAtStart, l.inProgress[p.step]
+	isSteadyAtLowestLimit := l.limit.places() == minLimit && before <= after && after <= initialLimit
+	return max(before, after) <= minLimit || isSteadyAtLowestLimit
 }
 
 // share is how many places one address may hold.
@@ -226,7 +242,7 @@ func (l *Limiter) hold(p *Place, now time.Time) {
 	l.inProgress[p.step]++
 	p.state = held
 	p.began = now
-	p.beganCalm = l.isCalm(p.step)
+	p.inProgressAtStart = l.inProgress[p.step]
 	p.at = l.held.PushBack(p)
 	p.client.held++
 	if p.client.held == 1 {
@@ -253,7 +269,9 @@ func (l *Limiter) release(p *Place, to state) {
 			l.addressesAt[p.client.step]--
 		}
 		l.review(p.client)
-	case overdue, ended:
+	case overdue:
+		l.overdue.Remove(p.at) // unless it has left the list already
+	case ended:
 	}
 	p.state = to
 }

@@ -69,7 +69,7 @@ func run(t *testing.T, test func(*testing.T, *Limiter)) {
 		l := new(Limiter)
 		test(t, l)
 		time.Sleep(2 * Deadline)
-		if s := l.Status(); s.Held+s.Waiting+len(l.clients)+l.turns.Len() > 0 || l.inProgress != [numSteps]int{} || l.addressesAt != l.inProgress || l.timer != nil {
+		if s := l.Status(); s.Held+s.Waiting+len(l.clients)+l.turns.Len()+l.overdue.Len() > 0 || l.inProgress != [numSteps]int{} || l.addressesAt != l.inProgress || l.timer != nil {
 			t.Errorf("at the end: %+v, %d clients, %v in progress", s, len(l.clients), l.inProgress)
 		}
 	})
@@ -88,6 +88,7 @@ func TestServersGetWhatTheyCanTake(t *testing.T) {
 		"slower, parallel":  {5000, 300, time.Second, 6 * time.Second, time.Second},
 		"a slow pool":       {50, 1000, time.Second, 30 * time.Second, 6 * time.Second},
 		"past the deadline": {5000, 300, 4 * time.Second, 40 * time.Second, 4 * time.Second},
+		"near the deadline": {4, 200, 2030 * time.Millisecond, 125 * time.Second, 15 * time.Second},
 		"slow logins":       {2, 200, time.Second, 101 * time.Second, 7 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

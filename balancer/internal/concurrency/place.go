@@ -37,11 +37,12 @@ type Place struct {
 	step    Step
 
 	// Guarded by limiter.mu.
-	state     state
-	at        *list.Element // in its client's queue, or in Limiter.held
-	wake      func()
-	began     time.Time
-	beganCalm bool
+	state state
+	at    *list.Element // in its client's queue, in Limiter.held or in Limiter.overdue
+	wake  func()
+	began time.Time
+	// inProgressAtStart counts the requests of its step when it began, including itself.
+	inProgressAtStart int
 }
 
 // IsWaiting reports whether the place is still in the queue.
@@ -90,7 +91,7 @@ func (p *Place) End(result Result) {
 		if result != Failed {
 			s.latency = now.Sub(p.began)
 			s.isReply = true
-			s.isCalm = p.beganCalm && l.isCalm(p.step)
+			s.isCalm = l.wasCalm(p)
 		}
 		l.limit.adapt(s, l.mayGrowFor(p))
 	}
