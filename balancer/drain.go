@@ -73,9 +73,9 @@ func newDrain(c *fleet.Comet, cfg *Config, sessions int64, arrivals *arrival.Mov
 	}
 }
 
-// stillApplies reports whether the comet still drains in this way.
+// stillApplies reports whether the comet still drains in this way. A rebalancing ends its drains itself.
 func (dr *drain) stillApplies() bool {
-	return dr.comet.Is(lifecycle.Draining) && dr.comet.KeepsClients() == dr.keepsClients
+	return dr.forRebalance || (dr.comet.Is(lifecycle.Draining) && dr.comet.KeepsClients() == dr.keepsClients)
 }
 
 // mustForceMoves reports whether the deadline is near or past, so that clients must be moved without waiting.
@@ -260,10 +260,11 @@ func (m *drainManager) logDrainEnd(dr *drain, what string) {
 func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
 	for sleep.For(ctx, drainTick/2) {
-		if set.Len() == 0 || !dr.mayMoveClients(m.fleet.Snapshot()) {
+		tunnels := set.All() // before the check, so that none has opened after an undrain
+		if len(tunnels) == 0 || !dr.mayMoveClients(m.fleet.Snapshot()) {
 			continue
 		}
-		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
+		unasked := slices.DeleteFunc(tunnels, func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
 		if now := time.Now(); !now.Before(dr.lastMoveDeadline()) {
 			for _, t := range unasked {
 				ownerOfTunnel(t).noteDeparture(dr)

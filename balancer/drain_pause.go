@@ -15,7 +15,7 @@ const reasonNoOtherServer = "no_other_server"
 
 // mayMoveClients reports whether clients can be moved now. Only updatePause ends a pause.
 func (dr *drain) mayMoveClients(s *fleet.Snapshot) bool {
-	return !dr.keepsClients && !dr.paused.Load() && s.CanTakeClientsOf(dr.comet)
+	return dr.stillApplies() && !dr.keepsClients && !dr.paused.Load() && s.CanTakeClientsOf(dr.comet)
 }
 
 // updatePause pauses or resumes a drain. It returns true if the drain has been paused beyond its time, and must begin anew, because

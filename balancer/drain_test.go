@@ -314,6 +314,27 @@ func TestDrainByAddressReadsTheReplies(t *testing.T) {
 	})
 }
 
+// An undrain takes effect at once, although the drain's goroutines notice it only at their next tick.
+func TestNobodyIsMovedAfterAnUndrain(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		b, left, _, cookie := fleetOfTwo(t, quickConfig(), newBayeuxServer(time.Second, "s"))
+		b.drain(left)
+		time.Sleep(time.Until(b.progress(left).Began.Add(2*drainTick + time.Millisecond))) // just after a tick
+		if err := b.Undrain("http://" + left.addr); err != nil {
+			t.Fatal(err)
+		}
+		conn := b.dial("/cometd", cookie)
+		if r := b.post(connectBody("1", "s"), cookie).one(t); r.failed() {
+			t.Errorf("a poll got %+v, want a successful reply", r)
+		}
+		time.Sleep(time.Second)
+		if err := echoes(conn, "hello"); err != nil {
+			t.Errorf("a WebSocket has been closed: %v", err)
+		}
+	})
+}
+
 // Undrained, a comet serves as before.
 func TestUndrain(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
