@@ -101,12 +101,12 @@ func (s still) Error() string { return "what it went through:" + story(s.client,
 // story is what a client went through since a mark. Of messages only the first in a row stands there.
 func story(c *peer.Client, mark int, since time.Time) string {
 	var b strings.Builder
-	last := ""
-	for _, e := range c.All()[mark:] {
-		if e.Event == last && e.Event == "message" {
-			continue
+	events := c.All()[mark:]
+	isMessage := func(i int) bool { return i >= 0 && i < len(events) && events[i].Event == "message" }
+	for i, e := range events {
+		if isMessage(i-1) && isMessage(i) && isMessage(i+1) {
+			continue // the first and the last of a run are enough
 		}
-		last = e.Event
 		fmt.Fprintf(&b, "\n\t%6d ms  %s %s %.150s %s %s", time.UnixMilli(e.At).Sub(since).Milliseconds(), e.Event, e.Channel, e.Error, e.Advice, e.Ext)
 	}
 	return b.String()

@@ -3,7 +3,6 @@
 package moves
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,16 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
-	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -28,20 +24,35 @@ import (
 type listener struct {
 	name       string
 	heard      func() []said
+	progress   func() int // about the length of heard, and cheap
 	handshakes func() int
 	story      func() string
 }
 
 // Unchanged clients of each library keep their sessions through a rolling restart, a drain and a rebalancing. Each gets
 // every message once and in order, while all comets publish.
+//
+// A session continues only if its client comes back within seconds, which one that is far behind in reading cannot. So the
+// speakers slow down for such a client, and sessions are moved only when all clients have caught up.
 func TestSessionsContinue(t *testing.T) {
 	s := openScene(&scene{T: t, movesSessions: true}, 3, "--slow-start", "0s")
 	listeners := s.listenWithEveryClient()
+	everybody := &audience{listeners: listeners}
 	speakers := make([]*speaker, len(s.comets))
 	var spoken []*speaker
 	speak := func(i int) {
-		speakers[i] = s.startSpeaker(s.comets[i])
+		speakers[i] = s.startSpeaker(s.comets[i], everybody)
 		spoken = append(spoken, speakers[i])
+	}
+	catchUp := func(after string) {
+		t.Helper()
+		var broken error
+		for _, l := range listeners {
+			broken = errors.Join(broken, l.check(t, after, spoken))
+		}
+		if broken != nil {
+			t.Fatalf("after %s, the programs have logged:\n%s%v", after, s.troubles(), broken)
+		}
 	}
 	// The comets publish only during each step, so that it ends with a known set of messages.
 	during := func(step string, do func()) {
@@ -49,17 +60,12 @@ func TestSessionsContinue(t *testing.T) {
 		for i := range s.comets {
 			speak(i)
 		}
+		catchUp("the speakers' start")
 		do()
 		for _, p := range speakers {
 			p.stop()
 		}
-		var broken error
-		for _, l := range listeners {
-			broken = errors.Join(broken, l.check(t, step, spoken))
-		}
-		if broken != nil {
-			t.Fatalf("after %s, the programs have logged:\n%s%v", step, s.troubles(), broken)
-		}
+		catchUp(step)
 	}
 
 	during("a rolling restart", func() {
@@ -70,6 +76,7 @@ func TestSessionsContinue(t *testing.T) {
 			}
 			s.again(i)
 			speak(i)
+			catchUp("the restart of " + m.Name)
 		}
 	})
 	during("two drains", func() {
@@ -78,6 +85,7 @@ func TestSessionsContinue(t *testing.T) {
 			if !strings.Contains(out, "had to handshake: 0") {
 				t.Errorf("the drain of %s says:\n%s", m.Name, out)
 			}
+			catchUp("the drain of " + m.Name)
 		}
 	})
 	for _, m := range s.comets[:2] {
@@ -146,7 +154,7 @@ func (s *scene) listenWithEveryClient() (all []listener) {
 		began := time.Now()
 		all = append(all, listener{
 			name: c.Name, heard: func() []said { return heard(s.T, c, news) }, handshakes: func() int { return c.Times("handshake") },
-			story: func() string { return story(c, 0, began) },
+			story: func() string { return story(c, 0, began) }, progress: c.Mark,
 		})
 	}
 	return append(all, s.listenInGo(client.WebSocket), s.listenInGo(client.LongPolling))
@@ -179,41 +187,14 @@ func (s *scene) listenInGo(transport client.Transport) listener {
 			defer mu.Unlock()
 			return slices.Clone(got)
 		},
+		progress: func() int {
+			mu.Lock()
+			defer mu.Unlock()
+			return len(got)
+		},
 		handshakes: func() int { return int(c.Stats().Handshakes) },
 		story:      func() string { return "" },
 	}
-}
-
-// speaker publishes numbered news directly at one comet, 100 a second.
-type speaker struct {
-	name string
-	last atomic.Int64 // the latest number that was accepted
-	stop func()
-}
-
-func (s *scene) startSpeaker(at *cloud.Comet) *speaker {
-	s.Helper()
-	w := wire.New(s.T, at.URL())
-	w.MustHandshake()
-	ctx, cancel := context.WithCancel(s.Context())
-	ended := make(chan struct{})
-	p := &speaker{name: at.Name + " " + w.ClientID, stop: func() { cancel(); <-ended }}
-	s.others.Go(func() {
-		defer close(ended)
-		tick := time.NewTicker(10 * time.Millisecond)
-		defer tick.Stop()
-		for n := 1; ctx.Err() == nil; n++ {
-			if reply, err := w.Publish(news, said{By: p.name, N: n}.String()); err != nil || !reply.Successful {
-				if ctx.Err() == nil {
-					s.Errorf("%s cannot publish: %+v, %v", p.name, reply, err)
-				}
-				return
-			}
-			p.last.Store(int64(n))
-			<-tick.C
-		}
-	})
-	return p
 }
 
 // check waits until the listener has all that has been published by now. It returns how the rule was broken, if it was.
