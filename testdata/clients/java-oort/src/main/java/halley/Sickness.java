@@ -54,7 +54,9 @@ final class Sickness implements BayeuxServer.Extension {
         }
         threads.acquireUninterruptibly();
         try {
-            TimeUnit.SECONDS.sleep(Channel.META_HANDSHAKE.equals(message.getChannel()) ? 1 : 0);
+            // After a recovery, the queue empties at once. It would otherwise slow down the next measurement.
+            boolean isSlow = kind == Kind.LOGINS_SLOW && Channel.META_HANDSHAKE.equals(message.getChannel());
+            TimeUnit.SECONDS.sleep(isSlow ? 1 : 0);
         } catch (InterruptedException x) {
             Thread.currentThread().interrupt();
         } finally {
