@@ -60,7 +60,9 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 // distinctScripts returns today's client, and each released one that differs from it.
 func distinctScripts(t *testing.T, root string) (scripts []string) {
 	seen := map[string]bool{}
-	for _, script := range []string{"comet/js/halley.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js"} {
+	for _, script := range []string{
+		"comet/js/halley.js", "testdata/released/halley-0.6.0.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
+	} {
 		text, err := os.ReadFile(filepath.Join(root, script))
 		if err != nil {
 			t.Fatal(err)
