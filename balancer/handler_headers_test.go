@@ -21,6 +21,7 @@ func TestForwardHeaders(t *testing.T) {
 	t.Parallel()
 	plainOnly(t, "comets are told of https")
 	all := []string{ForwardFor, ForwardProto, ForwardHost, ForwardPort, ForwardForwarded}
+	const mark = "Halley-Proxied: 1\r\n"
 	const given = "X-Forwarded-For: 1.2.3.4\r\nX-Forwarded-For: 5.6.7.8\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: public.example\r\n" +
 		"X-Forwarded-Port: 444\r\nX-Forwarded-Prefix: /app\r\nForwarded: for=1.2.3.4;proto=https\r\nX-Real-IP: 1.2.3.4\r\n"
 	for _, tc := range []struct {
@@ -37,18 +38,19 @@ func TestForwardHeaders(t *testing.T) {
 			"X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: App.Example:81\r\nX-Forwarded-Port: 81\r\n" +
 				"Forwarded: for=127.0.0.1;host=\"App.Example:81\";proto=http\r\n"},
 		{"the usual port", []string{ForwardPort, ForwardForwarded}, "", "app.example", "",
-			"X-Forwarded-Port: 80\r\nForwarded: for=127.0.0.1;host=app.example;proto=http\r\n"},
+			"X-Forwarded-Port: 80\r\nForwarded: for=127.0.0.1;host=app.example;proto=http\r\n" + mark},
 		{"an address of IPv6 as host", []string{ForwardPort, ForwardForwarded}, "", "[::1]", "",
-			"X-Forwarded-Port: 80\r\nForwarded: for=127.0.0.1;host=\"[::1]\";proto=http\r\n"},
+			"X-Forwarded-Port: 80\r\nForwarded: for=127.0.0.1;host=\"[::1]\";proto=http\r\n" + mark},
 		{"a stranger's", all, "", "a", given,
 			"X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: a\r\nX-Forwarded-Port: 80\r\nForwarded: for=127.0.0.1;host=a;proto=http\r\n"},
-		{"a stranger's, and none of ours", nil, "", "a", given, ""},
+		{"a stranger's, and none of ours", nil, "", "a", given, mark},
+		{"a stranger cannot remove the mark", nil, "", "a", "Connection: Halley-Proxied\r\nhalley-proxied:\r\n", mark},
 		{"a proxy's", all, "127.0.0.1", "a", given,
 			"X-Forwarded-Prefix: /app\r\nX-Real-IP: 1.2.3.4\r\n" +
 				"X-Forwarded-For: 1.2.3.4, 5.6.7.8, 127.0.0.1\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: public.example\r\nX-Forwarded-Port: 444\r\n" +
 				"Forwarded: for=1.2.3.4;proto=https, for=127.0.0.1;host=a;proto=http\r\n"},
 		{"a proxy's, and none of ours", nil, "127.0.0.1", "a", given,
-			given},
+			given + mark},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {

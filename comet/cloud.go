@@ -21,7 +21,8 @@ type Cloud interface {
 	// PeerHandshake accepts or refuses the handshake of another comet (a peer). The argument ext is the
 	// "org.cometd.oort" object in the handshake's ext. A non-empty replyExt is put into the reply under the same key,
 	// even if the handshake is refused. PeerHandshake is not called for handshakes with an Origin header or over
-	// callback-polling: these come from browsers, and are always refused.
+	// callback-polling: these come from browsers, and are always refused. Nor is it called for a handshake that offers
+	// the public secret of comets on loopback through a proxy.
 	PeerHandshake(sessionID string, ext bayeux.RawJSON) (replyExt bayeux.RawJSON, accepted bool)
 
 	// PeerMessage handles a message that an accepted peer has published on /oort/…, /seti/…,

@@ -29,7 +29,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	s := x.srv
 	ext := in.ExtField(oortExt)
 	watcher := in.ExtField(endpoint.ExtWatch) == "true"
-	if watcher && x.caller != callerOperator {
+	if watcher && !x.caller.is(callerOperator) {
 		return x.denyWatch(reply)
 	}
 	peer := s.cloud != nil && ext != "" && !watcher
@@ -42,7 +42,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	if s.steppedBack.Load() != nil && !peer && x.local == nil {
 		return s.denyHandshake(reply, RefusedCutOff, s.handshakeAdvice())
 	}
-	if peer && x.caller == callerBrowser {
+	if peer && !x.mayOpenLink(ext) {
 		return s.denyHandshake(reply, RefusedPeerPlain, s.refusedPeerAdvice("", ""))
 	}
 	if isRemoteClient := !peer && x.local == nil; isRemoteClient && !x.findRoomForSession() {
@@ -182,7 +182,7 @@ func (s *Server) denyHandshake(reply bayeux.Reply, why Refusal, advice *bayeux.A
 	return reply
 }
 
-// adviseOtherComet tells a balancer that does not use gossip why it should try another comet.
+// adviseOtherComet tells a balancer why it should try another comet. No other denial changes what it thinks of this one.
 func adviseOtherComet(reply *bayeux.Reply, why string) {
 	reply.SetExt(bayeux.ExtElsewhere, bayeux.RawJSON(strconv.Quote(why)))
 }

@@ -115,7 +115,7 @@ func (x *exchange) findSession(id string) *session {
 	if s == nil || s.peer {
 		return s
 	}
-	if s.watcher && x.caller != callerOperator {
+	if s.watcher && !x.caller.is(callerOperator) {
 		return nil
 	}
 	s.mu.Lock()

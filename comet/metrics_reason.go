@@ -20,7 +20,7 @@ const (
 	RefusedOrigin    Refusal = "origin"              // [403]
 	RefusedBinary    Refusal = "binary_frame"        // [1003]
 	RefusedFrame     Refusal = "frame"               // [1002] not the frames of a WebSocket client
-	RefusedPeerPlain Refusal = "peer_not_plain"      // an Oort handshake with an Origin header or over JSONP
+	RefusedPeerPlain Refusal = "peer_not_plain"      // an Oort handshake from a browser, or with the built-in secret through a proxy
 	RefusedPeer      Refusal = "peer"                // an Oort handshake that the cloud denied
 	RefusedPolicy    Refusal = "policy"              // a handshake that the security policy denied
 	RefusedLeaving   Refusal = "leaving"             // the comet is going away

@@ -68,6 +68,7 @@ type Server struct {
 	unreadableWarnings loglimit.Limiter // about messages that CometD's servers cannot read
 	sizeWarnings       loglimit.Limiter // about messages that are too large for their receivers
 	watchWarnings      loglimit.Limiter
+	linkWarnings       loglimit.Limiter // about the built-in secret behind a proxy
 	originWarnings     loglimit.Limiter // about refused origins
 	acceptWarnings     loglimit.Limiter // that there is no room for connections
 	fileWarnings       loglimit.Limiter // that sessions are refused for lack of files

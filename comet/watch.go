@@ -1,7 +1,6 @@
 package comet
 
 import (
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -12,26 +11,6 @@ import (
 // broadcast channel or pattern, and do nothing else. The application does not see it: no policy, extension or listener is
 // called for it, so it has no user and is absent from presence. Each of its requests must carry the token, so its
 // clientId alone is worthless.
-
-// caller is what the headers of a request, or of a WebSocket's upgrade, prove about its sender.
-type caller uint8
-
-const (
-	callerBrowser  caller = iota // it may be a web page
-	callerProgram                // not a web page, so it may be another comet
-	callerOperator               // a program with the API token
-)
-
-// callerOf classifies a POST or an upgrade. Any web page can send JSONP, so that is always from callerBrowser.
-func callerOf(ctx *fasthttp.RequestCtx, origin string) caller {
-	switch {
-	case origin != "":
-		return callerBrowser
-	case ctx.UserValue(endpoint.HasAPIToken{}) != nil && !endpoint.IsFromBrowser(&ctx.Request.Header):
-		return callerOperator
-	}
-	return callerProgram
-}
 
 // isClient reports whether the session belongs to the application, which is true of all but other comets and watchers.
 func (s *session) isClient() bool { return !s.peer && !s.watcher }

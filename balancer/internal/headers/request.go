@@ -3,7 +3,8 @@
 //
 // Headers pass in the order in which they came, names, values, path and query byte for byte. Those that end at
 // a hop (RFC 9110, 7.6.1) are left out, and so is what clients say about themselves in the name of a proxy.
-// Request.AppendTo names everything that is added.
+// Request.AppendTo names everything that is added. Whatever the settings, that includes X-Forwarded-For or Halley-Proxied,
+// because comets rely on it to refuse their built-in secret.
 //
 // Also left out are Trailer, HTTP2-Settings, Expect, Halley-Move, Proxy (CGI would read it as HTTP_PROXY), names such as
 // X_Forwarded_For unless the settings allow them, and Accept-Encoding on polls during a drain. Connection cannot remove
@@ -112,7 +113,8 @@ func isReservedHeader(name string) bool {
 	switch name {
 	case "Host", "Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive", "Proxy", "Proxy-Connection",
 		"Proxy-Authorization", "Te", "Trailer", "Upgrade", "Http2-Settings", "Expect", "Cookie", "Set-Cookie",
-		"Content-Type", "Origin", "Sec-Websocket-Extensions", subjectHeader, headerTraceParent, headerTraceState, movewire.Header:
+		"Content-Type", "Origin", "Sec-Websocket-Extensions", subjectHeader, headerTraceParent, headerTraceState, movewire.Header,
+		endpoint.ProxiedHeader:
 		return true
 	}
 	return false
@@ -141,7 +143,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 	for written, value, rest := Next(r.Header.RawHeaders()); len(written) > 0; written, value, rest = Next(rest) {
 		name := appendCanonical(room[:0], written)
 		switch string(name) {
-		case "Host", "Content-Length", "Transfer-Encoding", "Trailer", "Http2-Settings", "Expect", movewire.Header:
+		case "Host", "Content-Length", "Transfer-Encoding", "Trailer", "Http2-Settings", "Expect", movewire.Header, endpoint.ProxiedHeader:
 			continue // written anew, or meant for us alone
 		case "Proxy":
 			// Not a standard header. CGI turns it into HTTP_PROXY, which programs read as a setting.
@@ -193,6 +195,9 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 	}
 
 	dst = appendForwardHeaders(dst, r, named)
+	if r.Forward&xForwardedFor == 0 {
+		dst = append(dst, endpoint.ProxiedHeader+": 1\r\n"...)
+	}
 	if r.Subject != "" {
 		dst = append(dst, "X-SSL-Client-S-DN: "...)
 		dst = append(dst, r.Subject...)

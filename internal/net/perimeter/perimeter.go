@@ -3,6 +3,8 @@
 package perimeter
 
 import (
+	"crypto/sha1" //nolint:gosec // CometD before 4.0.5 encodes its secret with it.
+	"crypto/sha512"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -15,6 +17,14 @@ import (
 // LoopbackSecret is the default secret of comets and stores that only this machine can reach. They must agree on it,
 // also across releases.
 const LoopbackSecret = "loopback"
+
+// IsLoopbackDigest reports whether the oortSecret of a link's handshake stands for [LoopbackSecret]. It must know every
+// encoding that package oort accepts.
+func IsLoopbackDigest(digest string) bool {
+	current := sha512.Sum512([]byte(LoopbackSecret))
+	old := sha1.Sum([]byte(LoopbackSecret)) //nolint:gosec // See the import.
+	return digest == base64.StdEncoding.EncodeToString(current[:]) || digest == base64.StdEncoding.EncodeToString(old[:])
+}
 
 // IsLoopback reports whether an address, HOST:PORT or a URL, can only be reached from this machine.
 // Of all names, only localhost counts.

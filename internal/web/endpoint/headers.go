@@ -43,3 +43,8 @@ const (
 	RequestAge  = "Halley-Request-Age"
 	UpgradeUsed = "used"
 )
+
+// ProxiedHeader is in every request that a balancer forwards without adding X-Forwarded-For, so that a comet never takes
+// the client for a program on its own machine. Only its presence counts. Via would do the same, but it changes how
+// other servers compress their responses.
+const ProxiedHeader = "Halley-Proxied"
