@@ -41,7 +41,7 @@ const ExtPresence = "halley.presence"
 // ExtElsewhere is in the ext of replies with which a Halley comet sends a client to another comet. Its value is the
 // reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these
 // reasons. While it shuts down, it also adds it when it replies to a connect for an unknown session. That is how a
-// balancer without gossip learns that the comet is full or leaving. Clients ignore it.
+// balancer learns that the comet is full or leaving. Clients ignore it.
 const ExtElsewhere = "halley.elsewhere"
 
 // The values of [ExtElsewhere].

@@ -35,6 +35,9 @@ func (c *Comet) MustProveIdentity() bool { return c.mustProveIdentity.Load() }
 // WantsTag reports whether a check has to ask for the tag of the process at the comet's address.
 func (c *Comet) WantsTag() bool { return c.wantsTag.Load() }
 
+// MayOmitDenialReason reports whether c may be a comet of version 0.1, whose denials do not say that it is leaving or full.
+func (c *Comet) MayOmitDenialReason() bool { return c.Gossips && !c.givesDenialReason.Load() }
+
 // updateIdentityDemand is called when the comet's state, the gossip or the list has changed. The caller holds Fleet.mu.
 func (c *Comet) updateIdentityDemand() {
 	isFoundByGossip := c.Gossips && !c.isListed

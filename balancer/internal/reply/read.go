@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -106,11 +107,10 @@ const (
 // MaxDenial is the longest answer that is looked at.
 const MaxDenial = 4 << 10
 
-// ReadDenial classifies the answer to a handshake, in JSON or JSONP. A leaving comet advises an immediate
-// handshake, a full one a handshake after an interval, and one whose policy rejects the client advises
-// not to reconnect. If the comet does not gossip, the answer must show that it is from Halley: a denial
-// by another server may be meant for the client, whatever the advice.
-func ReadDenial(answer []byte, gossips bool) Denial {
+// ReadDenial classifies the answer to a handshake, in JSON or JSONP. A denial says something about the server only if it
+// gives the reason in [bayeux.ExtElsewhere]. Its advice is meant for one client, who may have provoked it. The advice
+// is read only if mayOmitReason is set, for a comet that may be too old to give a reason.
+func ReadDenial(answer []byte, mayOmitReason bool) Denial {
 	if len(answer) > MaxDenial || !bytes.Contains(answer, []byte(bayeux.ErrorHandshakeDenied)) {
 		return NotDenied
 	}
@@ -127,16 +127,27 @@ func ReadDenial(answer []byte, gossips bool) Denial {
 		if r.Channel != bayeux.MetaHandshake || r.Successful || r.Error != string(bayeux.ErrorHandshakeDenied) {
 			continue
 		}
-		advice, ok := bayeux.ParseAdvice(r.Advice)
-		advisesHandshake := ok && advice.Reconnect == bayeux.ReconnectHandshake
-		isFromComet := gossips || r.ExtField(bayeux.ExtElsewhere) != ""
-		switch {
-		case !advisesHandshake || !isFromComet:
-		case advice.Interval > 0:
-			return DeniedFull
-		default:
+		switch reason := r.ExtField(bayeux.ExtElsewhere).Text(); {
+		case reason == bayeux.ElsewhereLeaving:
 			return DeniedLeaving
+		case reason == bayeux.ElsewhereFull:
+			return DeniedFull
+		case reason == "" && mayOmitReason:
+			return denialByAdvice(r.Advice)
 		}
+	}
+	return NotDenied
+}
+
+// denialByAdvice recognizes exactly the advice that a comet of version 0.1 gives when it is leaving or full.
+func denialByAdvice(raw bayeux.RawJSON) Denial {
+	const fullInterval = 5 * time.Second
+	switch advice, ok := bayeux.ParseAdvice(raw); {
+	case !ok, advice.Reconnect != bayeux.ReconnectHandshake:
+	case advice.Interval == 0:
+		return DeniedLeaving
+	case advice.Interval == fullInterval:
+		return DeniedFull
 	}
 	return NotDenied
 }

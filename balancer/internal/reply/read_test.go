@@ -29,6 +29,20 @@ func TestReadDenial(t *testing.T) {
 	}
 }
 
+func TestReasonOfADenialOutranksItsAdvice(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]Denial{bayeux.ElsewhereLeaving: DeniedLeaving, bayeux.ElsewhereFull: DeniedFull, "other": NotDenied} {
+		for _, interval := range []int{0, 100, 5000} {
+			answer := denialWith(fmt.Sprintf(`{"reconnect":"handshake","interval":%d},"ext":{%q:%q}`, interval, bayeux.ExtElsewhere, reason))
+			for _, mayOmitReason := range []bool{false, true} {
+				if got := ReadDenial([]byte(answer), mayOmitReason); got != want {
+					t.Errorf("%s: %d, want %d", answer, got, want)
+				}
+			}
+		}
+	}
+}
+
 // A denial is recognized in the form in which the comet writes it.
 func TestDenialOfTheComet(t *testing.T) {
 	advice := bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Timeout: 30 * time.Second}
