@@ -68,6 +68,10 @@ func (a *admission) now() int64 { return int64(a.clock().Sub(a.epoch)) }
 
 func (c *Config) handshakeRate() int { return cmp.Or(c.HandshakeRate, defaultHandshakeRate) }
 
+// hasFixedRate reports whether the operator has set the rate. That counts a WebSocket by its upgrade, and replaces the wait for a
+// place, because a queue behind the rate would let more through at once.
+func (c *Config) hasFixedRate() bool { return c.HandshakeRate > 0 }
+
 // expectReturns allows for the handshakes of n clients that have lost their sessions.
 func (a *admission) expectReturns(n int64) {
 	if n == 0 {
@@ -91,17 +95,13 @@ func (a *admission) expectsReturn(conf *Config) bool {
 }
 
 func (a *admission) expectsReturnLocked(conf *Config) bool {
-	return conf.HandshakeRate == 0 && a.returning > 0 && a.now() < a.returnUntil
+	return !conf.hasFixedRate() && a.returning > 0 && a.now() < a.returnUntil
 }
 
 // takeReturn admits a handshake as one of those that are expected, if any is left.
 func (a *admission) takeReturn(conf *Config) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.takeReturnLocked(conf)
-}
-
-func (a *admission) takeReturnLocked(conf *Config) bool {
 	isExpected := a.expectsReturnLocked(conf)
 	if isExpected {
 		a.returning--
@@ -116,36 +116,53 @@ func (a *admission) undoReturn() {
 	a.returning++
 }
 
-// handshakeTurn is the result of reserveHandshake.
+// handshakeTurn is a turn under the rates for new sessions.
 type handshakeTurn struct {
 	after    time.Duration // how long to wait for it
 	isReturn bool          // it is one of those for lost sessions, which no rate applies to
 	refusal  Reason        // empty if there is a turn
 }
 
-// reserveHandshake reserves a turn for a handshake, unless the wait for it would exceed maxDelay. accepting is the number of
+// reserveHandshake reserves a turn under both rates, unless the wait for it would exceed maxDelay. accepting is the number of
 // comets that accept new sessions.
 func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int, maxDelay time.Duration) handshakeTurn {
+	own := a.reserveInNetwork(conf, ip, maxDelay)
+	if own.refusal != "" {
+		return own
+	}
+	shared := a.reserveShared(conf, accepting, maxDelay)
+	shared.after = max(shared.after, own.after)
+	return shared
+}
+
+// reserveInNetwork reserves a turn under the rate of the client's network.
+func (a *admission) reserveInNetwork(conf *Config, ip netip.Addr, maxDelay time.Duration) handshakeTurn {
+	rate := conf.HandshakeRatePrefix
+	if rate <= 0 {
+		return handshakeTurn{}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	now := a.now()
-	var wait time.Duration
-	if rate := conf.HandshakeRatePrefix; rate > 0 {
-		after, ok := a.networks.Reserve(conf.networkKey(ip), now, time.Second/time.Duration(rate), time.Second, maxDelay)
-		if !ok {
-			return handshakeTurn{refusal: ReasonHandshakePrefix}
-		}
-		wait = after
+	after, ok := a.networks.Reserve(conf.networkKey(ip), a.now(), time.Second/time.Duration(rate), time.Second, maxDelay)
+	if !ok {
+		return handshakeTurn{refusal: ReasonHandshakePrefix}
 	}
-	if a.takeReturnLocked(conf) {
-		return handshakeTurn{after: wait, isReturn: true}
+	return handshakeTurn{after: after}
+}
+
+// reserveShared reserves a turn under the rate of all clients together.
+func (a *admission) reserveShared(conf *Config, accepting int, maxDelay time.Duration) handshakeTurn {
+	if a.takeReturn(conf) {
+		return handshakeTurn{isReturn: true}
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	rate := time.Duration(conf.handshakeRate() * max(1, accepting))
-	after, ok := a.handshakes.Reserve(now, time.Second/rate, conf.HandshakeBurst, maxDelay)
+	after, ok := a.handshakes.Reserve(a.now(), time.Second/rate, conf.HandshakeBurst, maxDelay)
 	if !ok {
 		return handshakeTurn{refusal: ReasonHandshakeRate}
 	}
-	return handshakeTurn{after: max(after, wait)}
+	return handshakeTurn{after: after}
 }
 
 // reserveMove is like reserveHandshake, for the rate of a single comet.
@@ -242,7 +259,7 @@ func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
 		if accepting == 0 {
 			return "", true // admitNewSession is called again once there is a comet
 		}
-		turn := b.admission.reserveHandshake(&rq.conf.Config, rq.IP, accepting, time.Until(last))
+		turn := b.reserveTurn(rq, accepting, time.Until(last))
 		if turn.refusal == "" {
 			rq.wait.admitted = true
 			rq.wait.isReturn = turn.isReturn
@@ -253,6 +270,24 @@ func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
 			return turn.refusal, b.isStopping() && !rq.isParkedOrGone() // if refused, it would join the herd at the next balancer
 		}
 	}
+}
+
+// reserveTurn reserves a turn under the rates that apply to a request. The default rate does not count a client's upgrade, which
+// may continue a session, but the handshake that may follow it (admission_socket.go).
+func (b *Balancer) reserveTurn(rq *request, accepting int, maxDelay time.Duration) handshakeTurn {
+	if isBareUpgrade(&rq.RoutingKeys) && !rq.conf.hasFixedRate() {
+		return b.admission.reserveInNetwork(&rq.conf.Config, rq.IP, maxDelay)
+	}
+	return b.admission.reserveHandshake(&rq.conf.Config, rq.IP, accepting, maxDelay)
+}
+
+// needsOnlyPlace reports whether the fast path may put a new session straight into a server's queue. That skips throttleRequest,
+// admitNewSession and the steering of drains, so each of their rules needs a condition here.
+func (b *Balancer) needsOnlyPlace(slot *connSlot) bool {
+	conf := b.conf()
+	limitsAddresses := conf.RequestsPerIP > 0 || conf.HandshakeRatePrefix > 0
+	maySteer := b.drains.movesRunning.Load() > 0
+	return !limitsAddresses && !maySteer && !slot.hasAuth() && b.admission.expectsReturn(conf)
 }
 
 // admitMovedSocket applies a rate that the operator has set to the next comet of a WebSocket. The limit of
@@ -302,4 +337,13 @@ func (b *Balancer) throttleRequest(rq *request) *outcome {
 	rq.wait.counted = true
 	b.waitOrPark(rq, time.Now().Add(after), nil)
 	return nil
+}
+
+// mayDelayPoll reports whether the fast path must leave a poll to the handler, because throttleRequest or the backoff for lost
+// sessions may act on it. For the rest of throttleRequest, the fast path has allowRequest.
+func (b *Balancer) mayDelayPoll(rq *request, slot *connSlot) bool {
+	if !rq.out.Held {
+		return false
+	}
+	return b.endedSessions.Has(rq.ClientID) || slot.tarpitDelay(rq.ClientID) > 0 || b.lossBackoff.MayDelay(rq.ClientID)
 }

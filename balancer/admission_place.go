@@ -7,24 +7,46 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
-// A new session that the rate limits have admitted also needs a place among the handshakes in progress at its server. Package
+// A handshake or upgrade that the rate limits have admitted also needs a place among those in progress at its server. Package
 // concurrency has the rules. The request keeps its place in rq.wait until it is sent, and in a handshakeWatch from then on.
 
 // reasonServerBusy is a reason for a refusal: the server has had no place for the handshake in time.
 const reasonServerBusy Reason = "server_busy"
 
-// reservePlace puts a new session into the queue of the server that d leads to.
-func (b *Balancer) reservePlace(w *waitState, keys *fleet.RoutingKeys, d fleet.Decision) {
-	w.reserved = &d
-	w.place = backendOf(d.Comet).handshakes.Reserve(stepOf(keys), b.fleet.AddressKey(keys.IP))
+// places are the limits of one server. Upgrades have their own, so that a client that only continues its session does not wait
+// behind handshakes. Those with a cookie are apart again, because some servers log new users in on the upgrade.
+type places struct{ handshakes, upgrades, cookieUpgrades concurrency.Limiter }
+
+// dismissWaiters has all those routed again that wait for a place.
+func (p *places) dismissWaiters() {
+	p.handshakes.Dismiss()
+	p.upgrades.Dismiss()
+	p.cookieUpgrades.Dismiss()
 }
 
-// stepOf returns what a place is held for. A WebSocket that has lost its comet keeps its place until its handshake has a reply.
-func stepOf(keys *fleet.RoutingKeys) concurrency.Step {
-	if keys.Upgrade && !keys.Rehandshake {
-		return concurrency.Upgrade
+// limiterFor returns the limit that applies to a handshake or upgrade.
+func limiterFor(keys *fleet.RoutingKeys, d fleet.Decision) *concurrency.Limiter {
+	switch at := backendOf(d.Comet); {
+	case !isBareUpgrade(keys):
+		return &at.handshakes
+	case followsCookie(d.Reason):
+		return &at.cookieUpgrades
+	default:
+		return &at.upgrades
 	}
-	return concurrency.Handshake
+}
+
+// isBareUpgrade reports whether a request is an upgrade that no handshake comes with. The upgrade that is repeated for a lost
+// session has one, and the two share a turn and a place.
+func isBareUpgrade(keys *fleet.RoutingKeys) bool { return keys.Upgrade && !keys.Rehandshake }
+
+// followsCookie reports whether a client's cookie has led it to a live server, which may have its session.
+func followsCookie(why Reason) bool { return why == fleet.ReasonCookie || why == fleet.ReasonLogin }
+
+// reservePlace puts a request into the queue of the server that d leads to.
+func (b *Balancer) reservePlace(w *waitState, keys *fleet.RoutingKeys, d fleet.Decision) {
+	w.reserved = &d
+	w.place = limiterFor(keys, d).Reserve(b.fleet.AddressKey(keys.IP))
 }
 
 // awaitPlace waits for the place that a request has reserved, and returns its decision or a refusal. If ok is false, the
@@ -77,8 +99,8 @@ func (b *Balancer) withdraw(w *waitState) {
 }
 
 // takePlace returns the place of a request that is being sent to a server. One that another server has failed need not wait again.
-func (b *Balancer) takePlace(rq *request, at *fleet.Comet) *concurrency.Place {
-	limiter := &backendOf(at).handshakes
+func (b *Balancer) takePlace(rq *request, d fleet.Decision) *concurrency.Place {
+	limiter := limiterFor(&rq.RoutingKeys, d)
 	rq.wait.isReturn = false
 	if place := rq.wait.place; place.IsAt(limiter) {
 		rq.wait.place = nil
@@ -88,12 +110,7 @@ func (b *Balancer) takePlace(rq *request, at *fleet.Comet) *concurrency.Place {
 	if !rq.beginsSession() {
 		return nil
 	}
-	return limiter.Enter(stepOf(&rq.RoutingKeys), b.fleet.AddressKey(rq.IP))
-}
-
-// placeOfSubscribe returns the place for a subscribe that is about to be sent. It is nil unless sessions have just begun at the server.
-func placeOfSubscribe(at *fleet.Comet, address uint64) *concurrency.Place {
-	return backendOf(at).handshakes.Follow(concurrency.Subscribe, address)
+	return limiter.Enter(b.fleet.AddressKey(rq.IP))
 }
 
 // dismissMisplacedHandshakes has those routed again that wait at a server which no longer gets new sessions.
@@ -101,7 +118,7 @@ func (b *Balancer) dismissMisplacedHandshakes() {
 	s := b.fleet.Snapshot()
 	for _, c := range s.Comets {
 		if !c.GetsSessions() || s.HasBetter(c) {
-			backendOf(c).handshakes.Dismiss()
+			backendOf(c).dismissWaiters()
 		}
 	}
 }

@@ -27,7 +27,7 @@ func crowdConfig() Config {
 func fromClient(n int) string { return "X-Forwarded-For: " + clientIP(n).String() }
 
 // handshakeTogether has n clients handshake at once, each until it is admitted.
-func (r *testBalancer) handshakeTogether(n int, then func(client int)) (took time.Duration) {
+func (r *testBalancer) handshakeTogether(n int) (took time.Duration) {
 	began := time.Now()
 	var all sync.WaitGroup
 	for i := range n {
@@ -42,30 +42,26 @@ func (r *testBalancer) handshakeTogether(n int, then func(client int)) (took tim
 					break
 				}
 			}
-			if then != nil {
-				then(i)
-			}
 		})
 	}
 	all.Wait()
 	return time.Since(began)
 }
 
-// workerPool is a server that takes a time for the messages of one channel, and works on two at once.
+// workerPool is a server that takes a time for each handshake, and works on two at once.
 type workerPool struct {
-	channel   string
 	each      time.Duration
 	workers   chan struct{}
-	now, most atomic.Int64 // such messages in progress
+	now, most atomic.Int64 // handshakes in progress
 }
 
-func newWorkerPool(channel string, each time.Duration) *workerPool {
-	return &workerPool{channel: channel, each: each, workers: make(chan struct{}, 2)}
+func newWorkerPool(each time.Duration) *workerPool {
+	return &workerPool{each: each, workers: make(chan struct{}, 2)}
 }
 
 func (p *workerPool) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
-	if strings.Contains(string(body), p.channel) {
+	if strings.Contains(string(body), "/meta/handshake") {
 		if n := p.now.Add(1); n > p.most.Load() {
 			p.most.Store(n)
 		}
@@ -77,18 +73,18 @@ func (p *workerPool) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"s"}]`)
 }
 
-func TestSlowLoginsGetFewHandshakesAtOnce(t *testing.T) {
+func TestPoolGetsAFewSecondsOfWork(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
-		logins := newWorkerPool("/meta/handshake", 200*time.Millisecond)
+		logins := newWorkerPool(200 * time.Millisecond)
 		b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", logins.ServeHTTP))
-		if took := b.handshakeTogether(200, nil); took > 21*time.Second || logins.most.Load() > 20 {
+		if took := b.handshakeTogether(200); took > 21*time.Second || logins.most.Load() > 70 {
 			t.Errorf("all were in after %v, with up to %d handshakes at once; the server needs 20 s", took, logins.most.Load())
 		}
 		if b.scrape("answered_total", "reason=server_busy") == 0 {
 			t.Error("no handshake was refused, although none may wait for 20 s")
 		}
-		if limit := b.scrape("comet_handshake_limit"); limit < 2 || limit > 8 {
+		if limit := b.scrape("comet_handshake_limit"); limit <= 16 || limit > 70 {
 			t.Errorf("the metric says that the limit is %v", limit)
 		}
 	})
@@ -98,52 +94,15 @@ func TestSlowLoginsGetFewHandshakesAtOnce(t *testing.T) {
 func TestOperatorsRateHasNoQueueBehindIt(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
-		logins := newWorkerPool("/meta/handshake", 100*time.Millisecond)
+		logins := newWorkerPool(100 * time.Millisecond)
 		cfg := crowdConfig()
 		cfg.HandshakeRate = 100
 		b := startWithComets(t, cfg, newFakeComet(t, "a", logins.ServeHTTP))
-		b.handshakeTogether(50, nil)
-		if most := logins.most.Load(); most < 30 {
+		b.handshakeTogether(150)
+		if most := logins.most.Load(); most < 110 {
 			t.Errorf("only %d handshakes were at the server at once", most)
 		}
 	})
-}
-
-func TestSubscribesGoBeforeFurtherHandshakes(t *testing.T) {
-	testenv.NeedVirtualTime(t)
-	testenv.Run(t, func(t *testing.T) {
-		testenv.Network(t).SetLatency(time.Millisecond)
-		subscribes := newWorkerPool("/meta/subscribe", 50*time.Millisecond)
-		b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", subscribes.ServeHTTP))
-		b.handshakeTogether(200, func(client int) {
-			b.post(`[{"id":"2","channel":"/meta/subscribe","clientId":"s","subscription":"/x"}]`, fromClient(client))
-		})
-		if most := subscribes.most.Load(); most > 100 {
-			t.Errorf("%d subscribes were waiting at the server", most)
-		}
-	})
-}
-
-// A denial is about the client, so that clients with bad logins must not slow the others.
-func TestErrorsLowerTheHandshakeLimitAndDenialsDoNot(t *testing.T) {
-	for name, status := range map[string]int{"errors": http.StatusInternalServerError, "denials": http.StatusOK} {
-		t.Run(name, func(t *testing.T) {
-			testenv.NeedVirtualTime(t)
-			testenv.Run(t, func(t *testing.T) {
-				b := startWithComets(t, crowdConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
-					w.WriteHeader(status)
-					io.WriteString(w, `[{"id":"1","channel":"/meta/handshake","successful":false,"error":"403::handshake_denied"}]`)
-				}))
-				before := b.scrape("comet_handshake_limit")
-				for i := range 4 {
-					b.post(handshakeMessage, fromClient(i))
-				}
-				if after, wantsLower := b.scrape("comet_handshake_limit"), status != http.StatusOK; (after < before) != wantsLower {
-					t.Errorf("the limit went from %v to %v; want it lower: %t", before, after, wantsLower)
-				}
-			})
-		})
-	}
 }
 
 // holdPolls has n clients poll at a server that holds their polls, until the server dies.
@@ -191,7 +150,7 @@ func TestOnlyLostSessionsReturnBeyondTheDefaultRate(t *testing.T) {
 				b, kill := holdPolls(t, cfg, lost)
 				kill()
 				time.Sleep(c.after)
-				if took := b.handshakeTogether(c.handshakes, nil); took < c.least || took > c.most {
+				if took := b.handshakeTogether(c.handshakes); took < c.least || took > c.most {
 					t.Errorf("%d handshakes took %v, want %v to %v", c.handshakes, took, c.least, c.most)
 				}
 			})
@@ -256,7 +215,7 @@ func TestWaitingHandshakesLeaveAServerThatDrains(t *testing.T) {
 		cfg := crowdConfig()
 		cfg.Keys = Keys{Cookie: true}
 		b := startWithComets(t, cfg, hanging, other)
-		const clients = 20
+		const clients = 160 // A silent server gets no more than 144.
 		var all sync.WaitGroup
 		for i := range clients {
 			all.Go(func() { b.post(handshakeMessage, fromClient(i), b.cookieOf(hanging)) })

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/permit"
@@ -32,8 +31,8 @@ type backend struct {
 
 	warnings warnings // has a lock of its own
 
-	handshakes concurrency.Limiter // has a lock of its own
-	clients    clientCount
+	places  // has locks of its own
+	clients clientCount
 
 	moveLimiter ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
 

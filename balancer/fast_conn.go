@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -65,7 +64,6 @@ type fastConn struct {
 	cometConn *upstream.Conn
 	comet     *fleet.Comet
 	permit    permit.Permit
-	place     *concurrency.Place // see placeOfSubscribe
 	reason    Reason
 	cookie    string // the cookie sent to the comet (fleet.Decision.RequestCookie)
 	idName    string // as in headers.Rules
@@ -237,7 +235,7 @@ func (c *fastConn) Abort() {
 	c.unpark()
 	if w := c.cometConn; w != nil {
 		c.cometConn, w.Client = nil, nil
-		c.endInFlight(concurrency.Unknown)
+		c.addInFlight(-1)
 		c.permit.Release()
 		w.Close()
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -41,7 +40,7 @@ func (c *fastConn) handleRequest(data []byte) {
 		c.handToServer(exitOther, &handoff{unread: cloneExact(data)})
 		return
 	}
-	if rq.out.Held && (c.slot.tarpitDelay(rq.ClientID) > 0 || l.b.endedSessions.Has(rq.ClientID) || l.b.lossBackoff.MayDelay(rq.ClientID)) {
+	if l.b.mayDelayPoll(rq, c.slot) {
 		c.handToServer(exitTarpit, &handoff{unread: cloneExact(data)})
 		return
 	}
@@ -71,9 +70,6 @@ func (c *fastConn) handleRequest(data []byte) {
 	rq.head.Move = l.b.moveHeader(rq, d.Comet)
 	l.out = rq.head.AppendTo(l.out[:0], d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	l.out = append(l.out, body...)
-	if rq.subscribes && !rq.out.Held {
-		c.place = placeOfSubscribe(d.Comet, l.b.fleet.AddressKey(rq.IP))
-	}
 	c.addInFlight(1)
 	c.sendToComet(rq)
 	if c.hungUp && c.state == clientForwarded {
@@ -91,13 +87,6 @@ func (c *fastConn) addInFlight(n int64) {
 	if c.kind == recordPoll {
 		c.comet.Load.Held.Add(n)
 	}
-}
-
-// endInFlight is called when the request no longer waits for the comet in this loop.
-func (c *fastConn) endInFlight(result concurrency.Result) {
-	c.addInFlight(-1)
-	c.place.End(result)
-	c.place = nil
 }
 
 // handleHangup is called when a waiting client closes or half-closes its connection. Like [upstream.HangupWatcher],
@@ -137,7 +126,7 @@ func (c *fastConn) OnFailure(fail *upstream.Failure) {
 
 // handoffAfterSend returns the state that the handler needs to take over a request already sent.
 func (c *fastConn) handoffAfterSend(fail *upstream.Failure, w *upstream.Conn) *handoff {
-	c.endInFlight(concurrency.Unknown)
+	c.addInFlight(-1)
 	return &handoff{
 		unread: c.request,
 		prior: &priorAttempt{
@@ -165,7 +154,7 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		answer = c.protectLogin(answer, body)
 	}
 	l.b.noteAnswerBegun(c.comet, c.kind, c.reason)
-	c.endInFlight(concurrency.Replied)
+	c.addInFlight(-1)
 	c.permit.Release()
 	c.cometConn = nil
 	now := l.events.Now()

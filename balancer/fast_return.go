@@ -14,7 +14,7 @@ import (
 func (c *fastConn) handOverHandshake(data []byte) {
 	l := c.loop
 	isPlain := !l.rq.out.Held && !headers.AuthenticatesConnection(&l.header)
-	if !isPlain || !c.mayAwaitPlace() {
+	if !isPlain || !l.b.needsOnlyPlace(c.slot) {
 		c.handToServer(exitHandshake, &handoff{unread: cloneExact(data)})
 		return
 	}
@@ -25,7 +25,7 @@ func (c *fastConn) handOverHandshake(data []byte) {
 func (c *fastConn) handOverSocket(s *webSocket) {
 	l := c.loop
 	h := s.repeatUpgrade(c.sock.TakeBack())
-	if s.targetSession != "" || !c.mayAwaitPlace() || !l.parseUpgrade(c, s) {
+	if s.targetSession != "" || !l.b.needsOnlyPlace(c.slot) || !l.parseUpgrade(c, s) {
 		c.handToServer(exitMoved, h)
 		return
 	}
@@ -48,15 +48,6 @@ func (l *fastLoop) parseUpgrade(c *fastConn, s *webSocket) (ok bool) {
 	l.rq.Movable = true
 	l.rq.Rehandshake = true
 	return true
-}
-
-// mayAwaitPlace reports whether clients are expected back, and no rule of the handler's would come before the wait for a place.
-func (c *fastConn) mayAwaitPlace() bool {
-	b := c.loop.b
-	conf := b.conf()
-	limitsAddresses := conf.RequestsPerIP > 0 || conf.HandshakeRatePrefix > 0
-	maySteer := b.drains.movesRunning.Load() > 0
-	return !limitsAddresses && !maySteer && !c.slot.hasAuth() && b.admission.expectsReturn(conf)
 }
 
 // awaitPlace admits and routes the request in the loop's scratch space, and parks it as p unless its place is free.

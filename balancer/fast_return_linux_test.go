@@ -13,7 +13,8 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-const returningClients = 30
+// returningClients are more than the 144 that a silent server gets.
+const returningClients = 160
 
 // gatedFleet has a victim, and a survivor that serves nothing until open is called.
 func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, survivor *fakeComet, open func()) {

@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-var scheduleSeeds = flag.Uint64("schedules", uint64(testenv.Rounds(1, 3)), "how many seeded schedules of faults run for each size of fleet and number of faults")
+var scheduleSeeds = flag.Uint64("schedules", uint64(testenv.Rounds(1, 3)), "how many seeded schedules of each kind run")
 
 // The faults of a schedule begin at random times before lastFaultBegins, and all last until faultsEnd.
 const (

@@ -75,7 +75,7 @@ const maxCometsTried = 4
 // forwardRequest sends a request to its comet and relays the answer. It returns nil on success. The steps are:
 //
 //  1. throttleRequest waits for the rate limit of the client's address.
-//  2. routeOrWait waits for a new session's turn, for a comet, and for a place among the handshakes there.
+//  2. routeOrWait waits for a new session's turn, for a comet, and for a place among the handshakes or upgrades there.
 //  3. attempt.run queues at that comet if it is at a limit, sends the request and relays the answer.
 //  4. delayRefusal holds back a refusal, and starts over if the fleet changes meanwhile.
 //
@@ -158,8 +158,7 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 	for {
 		if rq.wait.place == nil {
 			d := b.awaitComet(rq)
-			hasFixedRate := rq.conf.HandshakeRate > 0 // a queue behind that rate would let more through at once
-			if d.Comet == nil || !rq.beginsSession() || hasFixedRate {
+			if d.Comet == nil || !rq.beginsSession() || rq.conf.hasFixedRate() {
 				return d
 			}
 			b.reservePlace(&rq.wait, &rq.RoutingKeys, d)
@@ -194,7 +193,7 @@ func (b *Balancer) awaitComet(rq *request) fleet.Decision {
 			return old
 		}
 		hasTurnThere := reserved != nil && reserved.Comet == d.Comet
-		if d.Comet != nil && rq.Rehandshake && rq.conf.HandshakeRate > 0 && !hasTurnThere {
+		if d.Comet != nil && rq.Rehandshake && rq.conf.hasFixedRate() && !hasTurnThere {
 			switch again, admitted := b.admitMovedSocket(rq, d, seen); {
 			case again:
 				continue

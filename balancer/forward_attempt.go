@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
@@ -41,13 +40,11 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	}
 	end := a.addToCometLoad()
 	a.prepareRequest(nil)
-	a.b.watchHandshake(a.rq, a.Comet)
+	a.b.watchHandshake(a.rq, a.Decision)
 	fresh := a.rq.out.NeedsNewConn
 	for {
-		place := a.placeOfSubscribe()
 		began, w, fail := a.send(fresh)
 		if fail == nil {
-			place.End(concurrency.Replied)
 			a.b.noteAnswerBegun(a.Comet, a.rq.rec.kind, a.Reason)
 			a.rq.rec.relayedFrom = a.Comet
 			fail = a.relay(w, a.Decision, end)
@@ -57,7 +54,6 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 				return delivered, nil
 			}
 		}
-		place.End(concurrency.Unknown)
 		a.reportFailure(fail)
 		a.rq.wait.aged = true
 		v := a.judgeFailure(fail, began)
@@ -86,14 +82,6 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.resent++
 		}
 	}
-}
-
-// placeOfSubscribe returns nil unless the request is a subscribe that is about to be sent, and that the comet does not hold.
-func (a *attempt) placeOfSubscribe() *concurrency.Place {
-	if a.rq.prior != nil || a.rq.out.Held || !a.rq.subscribes {
-		return nil
-	}
-	return placeOfSubscribe(a.Comet, a.b.fleet.AddressKey(a.rq.IP))
 }
 
 // redialPause is the pause between failed dials to a comet.

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -35,7 +36,7 @@ type waitState struct {
 	refusal      *outcome           // the answer to give unless the fleet changes during the wait
 	socket       *webSocket         // the WebSocket that is changing comets; nil for a client's own request
 	reserved     *fleet.Decision    // the comet at which it has reserved a turn or a place
-	place        *concurrency.Place // among the handshakes in progress at that comet; see admission_place.go
+	place        *concurrency.Place // among the handshakes or upgrades in progress at that comet; see admission_place.go
 
 	admitted   bool // it has passed the rate limit for new sessions
 	isReturn   bool // see handshakeTurn
@@ -56,16 +57,21 @@ func (rq *request) shouldWait() bool {
 // that arrived together do not retry together. A subscribe waits as long as possible, because clients do not retry a refused
 // one within a session, and would miss all its messages.
 func (rq *request) refusalDeadline(wait time.Duration) time.Time {
-	l := &rq.conf.Limits
-	if rq.wait.jitter == 0 {
-		rq.wait.jitter = l.RetryMin + rand.N(l.RetryMax-l.RetryMin+1)
+	if rq.subscribes {
+		wait = math.MaxInt64
 	}
-	most := rq.longestWait()
-	wait += rq.wait.jitter
-	if wait > most || rq.subscribes {
-		wait = most - rq.wait.jitter%time.Second
+	return rq.wait.deadline(&rq.conf.Limits, wait, rq.longestWait())
+}
+
+// deadline returns the end of a wait with its random delay, or a random time shortly before most has passed.
+func (w *waitState) deadline(l *Limits, wait, most time.Duration) time.Time {
+	if w.jitter == 0 {
+		w.jitter = l.RetryMin + rand.N(l.RetryMax-l.RetryMin+1)
 	}
-	return rq.wait.arrived.Add(wait)
+	if wait > most-w.jitter {
+		return w.arrived.Add(most - w.jitter%time.Second)
+	}
+	return w.arrived.Add(wait + w.jitter)
 }
 
 func (rq *request) longestWait() time.Duration {

@@ -45,12 +45,10 @@ func (w *handshakeWatch) EndWithSession(result fleet.HandshakeResult, clientID s
 	w.timed.EndWithSession(result, clientID) // first, so that no further handshake goes to a server that is now avoided
 	switch result {
 	case fleet.HandshakeAccepted:
+		w.place.End(concurrency.Accepted)
+	case fleet.HandshakeDenied, fleet.HandshakeError:
 		w.place.End(concurrency.Replied)
-	case fleet.HandshakeError, fleet.HandshakeTimeout:
-		w.place.End(concurrency.Failed)
-	case fleet.HandshakeDenied:
-		w.place.End(concurrency.Denied)
-	case fleet.HandshakeUnknown:
+	case fleet.HandshakeUnknown, fleet.HandshakeTimeout:
 		w.place.End(concurrency.Unknown)
 	}
 }
@@ -66,8 +64,8 @@ func (w *handshakeWatch) takePlace() (place *concurrency.Place) {
 
 // watchHandshake begins to time a handshake, or an upgrade, which may fail in its place. A handshake that is batched with a
 // connect is left out, since the server may hold it.
-func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
-	place := b.takePlace(rq, at)
+func (b *Balancer) watchHandshake(rq *request, d fleet.Decision) {
+	place := b.takePlace(rq, d)
 	if rq.Kind != fleet.KindBayeux || rq.out.Held || (!rq.Handshake && !rq.Upgrade) {
 		place.End(concurrency.Unknown)
 		return
@@ -77,7 +75,7 @@ func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
 		conn = slot.id
 	}
 	client := handshakeClient(b.identifyClient(rq), conn, b.fleet.AddressKey(rq.IP))
-	rq.watched = &handshakeWatch{timed: b.fleet.BeginHandshake(at, client), place: place}
+	rq.watched = &handshakeWatch{timed: b.fleet.BeginHandshake(d.Comet, client), place: place}
 }
 
 // ignoreAuthenticationStep keeps the challenges of a Windows login from counting as denials.
@@ -126,35 +124,16 @@ func (rq *request) patienceLeft() time.Duration {
 	return time.Until(rq.wait.arrived.Add(rq.longestWait()))
 }
 
-// watchHandshake is called when the client's handshake goes to the present server. One is timed at a time.
-func (s *webSocket) watchHandshake() {
-	o := s.owner
-	if o.watched != nil || o.slot == nil {
-		return
-	}
-	if !o.placedForHandshake || o.place == nil {
-		o.endPlace(concurrency.Unknown)
-		o.place = backendOf(o.comet).handshakes.Follow(concurrency.Handshake, o.address)
-	}
-	o.watched = &handshakeWatch{timed: s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id, o.address)), place: o.place}
-	o.place = nil
-}
-
-// watchSubscribe is called when any other message of the client goes to the present server.
-func (s *webSocket) watchSubscribe() {
-	if o := s.owner; o.place == nil && s.dialogue.Subscribing() {
-		o.place = placeOfSubscribe(o.comet, o.address)
-	}
-}
-
-// endSubscribeByReply frees the place of a subscribe if the server's messages have, or may have, its reply.
-func (s *webSocket) endSubscribeByReply(r *wssession.CometResult) {
-	switch o := s.owner; {
-	case o.place == nil, s.state != socketRelaying:
-	case !s.dialogue.Subscribing():
-		o.endPlace(concurrency.Replied)
-	case r.Unread:
-		o.endPlace(concurrency.Unknown)
+// watchHandshake is called when the client's handshake goes to the server, with the place that it has got, if any. One is
+// timed at a time, and only if its reply can be read.
+func (o *tunnelOwner) watchHandshake(place *concurrency.Place) {
+	switch {
+	case o.socket == nil:
+		o.place = place
+	case o.watched != nil || o.slot == nil:
+		place.End(concurrency.Unknown)
+	default:
+		o.watched = &handshakeWatch{timed: o.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id, o.address)), place: place}
 	}
 }
 
@@ -177,6 +156,7 @@ func (o *tunnelOwner) endHandshakeByReply(r *wssession.CometResult) {
 		o.watched.EndWithSession(resultOfReply(r.NewSession != "", r.HandshakeError), r.NewSession)
 		o.watched = nil
 	case r.Unread:
+		o.watched.takePlace().End(concurrency.Accepted)
 		o.endHandshake(fleet.HandshakeUnknown)
 	}
 }

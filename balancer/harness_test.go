@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -183,8 +184,11 @@ func (r *testBalancer) mustBeEmpty() {
 	r.t.Helper()
 	r.until("no connection or slot is left", func() bool { return r.fast.len() == 0 && r.connLimiter.len() == 0 })
 	for _, c := range r.fleet.Snapshot().Comets {
-		if s := backendOf(c).handshakes.Status(); s.Held+s.Waiting > 0 {
-			r.t.Errorf("places for handshakes are left at %s: %+v", c.Name, s)
+		at := backendOf(c)
+		for _, s := range []concurrency.Status{at.handshakes.Status(), at.upgrades.Status(), at.cookieUpgrades.Status()} {
+			if s.Held+s.Waiting > 0 {
+				r.t.Errorf("places are left at %s: %+v", c.Name, s)
+			}
 		}
 	}
 }

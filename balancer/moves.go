@@ -182,11 +182,11 @@ func (b *Balancer) askForSession(rq *request, c *fleet.Comet, verb movewire.Verb
 	if verb != movewire.Claim {
 		return b.drains.giveOrder(c, verb, rq.ClientID)
 	}
-	place := backendOf(c).handshakes.Enter(concurrency.Move, b.fleet.AddressKey(rq.IP))
+	place := backendOf(c).handshakes.Enter(b.fleet.AddressKey(rq.IP))
 	defer place.End(concurrency.Unknown)
 	result := b.drains.giveOrder(c, verb, rq.ClientID)
 	if result.Comet != "" || result.Failed == movewire.Timeout {
-		place.End(concurrency.Replied)
+		place.End(concurrency.Accepted)
 	}
 	return result
 }

@@ -61,7 +61,7 @@ func interruptApplication(to *backend) {
 func (b *Balancer) interruptForOutage(c *fleet.Comet, outage upstream.Outage) {
 	to := backendOf(c)
 	b.admission.expectReturns(to.clients.take())
-	to.handshakes.Dismiss()
+	to.dismissWaiters()
 	to.permits.CancelWaiters()
 	to.pool.Interrupt(outage)
 	b.fast.interruptRequests(to.pool, outage, c.Is(Gone))

@@ -13,7 +13,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
-	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -58,10 +57,10 @@ type moveTarget struct {
 // moveTicket names the next comet of a client that was told to move. The client is recognized by its WebSocket if that stays
 // open, or by its cookie. If it has neither, any session that would be placed by load does as well.
 type moveTicket struct {
-	to       *fleet.Comet
-	dialogue *wssession.Dialogue
-	browser  clientKey
-	issued   time.Time
+	to      *fleet.Comet
+	socket  *webSocket
+	browser clientKey
+	issued  time.Time
 }
 
 func (m *drainManager) newRebalanceRound(comets []*fleet.Comet, loads []rebalanceplan.Load, plan rebalanceplan.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
@@ -162,7 +161,7 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 		if !s.drain.mayMoveAnother(ro.fleet.Snapshot()) || !s.drain.takeMoveToken() {
 			return
 		}
-		if ro.issueTicket(s, moveTicket{dialogue: o.dialogue, browser: o.browser}) == nil {
+		if ro.issueTicket(s, moveTicket{socket: o.socket, browser: o.browser}) == nil {
 			s.drain.returnMoveToken()
 			return
 		}
@@ -181,7 +180,7 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 func (o *tunnelOwner) noteMovable(rq *request, d fleet.Decision) {
 	f := o.b.fleet
 	o.bayeux, o.browser = rq.Kind == fleet.KindBayeux, clientKeyOf(f.BrowserID(cmp.Or(d.SetCookie, rq.Cookie)))
-	o.unmovable.Store(o.browser == 0 && (o.dialogue == nil || !f.PlacesByLoad()))
+	o.unmovable.Store(o.browser == 0 && (o.socket == nil || !f.PlacesByLoad()))
 }
 
 // assignNextComet names the next comet of a poll's client, which the answer is about to move. It names it in the cookie
@@ -214,7 +213,7 @@ func (b *Balancer) routeByTicket(rq *request, d fleet.Decision) fleet.Decision {
 	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))
 	to := ro.takeTicket(func(t moveTicket) bool {
 		if s != nil {
-			return t.dialogue == &s.dialogue
+			return t.socket == s
 		}
 		return t.browser == browser && (browser != 0 || d.Reason == ReasonPlacedLoad)
 	})
@@ -234,9 +233,9 @@ func (b *Balancer) takeTicketOfMove(rq *request) *fleet.Comet {
 	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))
 	return ro.takeTicket(func(t moveTicket) bool {
 		if s != nil {
-			return t.dialogue == &s.dialogue
+			return t.socket == s
 		}
-		return t.dialogue == nil && t.browser == browser && t.to == chosen
+		return t.socket == nil && t.browser == browser && t.to == chosen
 	})
 }
 

@@ -64,6 +64,7 @@ type webSocket struct {
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
 	waitingFrames []byte              // what the client has sent for its next comet
+	waitingSince  time.Time           // when a handshake among those frames began to wait at the last comet, if it did
 	trail         trail               // what its last comet has said of the session, until that is followed
 	departed      string              // the session that it has had up to a release, unless a comet has been lost since
 	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
@@ -210,24 +211,30 @@ func (s *webSocket) leavesForFirstMessage(messages []bayeux.Message, mayLeave bo
 func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, wasIdle, mayLeave bool) tunnel.Verdict {
 	single := wasIdle && sent.Completed == 1
 	if sent.Handshake {
-		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage
-		if isMovable && mayLeave && s.redirects < maxRedirects && s.shouldAvoidServer() {
-			s.redirects++
-			s.b.countMovedSocket(movedAvoided)
-			s.savedHandshake = string(v.Pass)
-			s.apply(socketLosesSession)
+		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage && s.redirects < maxRedirects
+		if isMovable && mayLeave && s.shouldAvoidServer() {
+			s.leaveWithHandshake(v.Pass)
 			v.Pass = nil
 			v.Leaves = true
 			return v
 		}
-		s.watchHandshake()
 		s.owner.placedForHandshake = false
-	} else {
-		s.watchSubscribe()
+		s.owner.next = nextHandshake
+		if isMovable {
+			s.owner.next = nextMovableHandshake
+		}
 	}
 	s.saveHandshake(v.Pass, single)
 	s.noteConnect()
 	return v
+}
+
+// leaveWithHandshake has a handshake routed again that the present comet has not got.
+func (s *webSocket) leaveWithHandshake(frames []byte) {
+	s.redirects++
+	s.b.countMovedSocket(movedAvoided)
+	s.savedHandshake = string(frames)
+	s.apply(socketLosesSession)
 }
 
 // saveHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
@@ -301,7 +308,6 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	}
 	result := s.dialogue.FromComet(p)
 	s.owner.endHandshakeByReply(&result)
-	s.endSubscribeByReply(&result)
 	s.noteConnectError(result.ConnectError)
 	s.noteSession()
 	if result.Refused {

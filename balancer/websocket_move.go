@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -145,7 +146,7 @@ func (s *webSocket) mayBeCometLoss(why tunnel.CloseReason, code wsframe.Code) bo
 	switch why {
 	case tunnel.CometDown, tunnel.CometStuck, tunnel.Draining:
 		return true
-	case tunnel.Stopping, tunnel.ClientStuck:
+	case tunnel.Stopping, tunnel.ClientStuck, tunnel.Refused:
 		return false
 	}
 	switch code {
@@ -228,7 +229,9 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 	}
 	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.moving.waitingFrames, unread)
 	s.moving.waitingFrames = nil
-	return &handoff{unread: front, resumed: &parkedRequest{waitState: waitState{arrived: time.Now(), socket: s}}}
+	arrived := cmp.Or(s.moving.waitingSince, time.Now())
+	s.moving.waitingSince = time.Time{}
+	return &handoff{unread: front, resumed: &parkedRequest{waitState: waitState{arrived: arrived, socket: s}}}
 }
 
 // replyAndPark answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.

@@ -531,10 +531,10 @@ func TestRepeatedUpgradeTellsItsAge(t *testing.T) {
 func TestTicketOutlivesItsWebSocket(t *testing.T) {
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
-	dlg := ownerOfTunnel(s.tunnels.All()[0]).dialogue
+	socket := ownerOfTunnel(s.tunnels.All()[0]).socket
 	browser := ownerOfTunnel(s.tunnels.All()[0]).browser
 	next := s.testBalancer.comet(s.second)
-	ro := &rebalanceRound{fleet: s.fleet, tickets: []moveTicket{{to: next, dialogue: dlg, browser: browser, issued: time.Now()}}}
+	ro := &rebalanceRound{fleet: s.fleet, tickets: []moveTicket{{to: next, socket: socket, browser: browser, issued: time.Now()}}}
 	s.drains.rebalancer.round.Store(ro)
 	s.killComet()
 	s.handshakeAtNext()
@@ -542,7 +542,7 @@ func TestTicketOutlivesItsWebSocket(t *testing.T) {
 	s.expectFrame("close 1008")
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
-	if len(ro.tickets) != 1 || ro.tickets[0].to != next || ro.tickets[0].browser != browser || ro.tickets[0].dialogue != nil {
+	if len(ro.tickets) != 1 || ro.tickets[0].to != next || ro.tickets[0].browser != browser || ro.tickets[0].socket != nil {
 		t.Errorf("the tickets are %+v", ro.tickets)
 	}
 }

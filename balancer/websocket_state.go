@@ -65,6 +65,7 @@ func (s *webSocket) apply(e socketEvent) {
 		s.prepareMove()
 		if s.savedHandshake != "" && s.state != socketStale {
 			s.moving.waitingFrames = []byte(s.savedHandshake)
+			s.moving.waitingSince = s.owner.waitingSince()
 		}
 	}
 	s.savedHandshake = ""

@@ -19,7 +19,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/internal/net/panicguard"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
@@ -115,7 +114,10 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	owner := b.newTunnelOwner(rq, d, client, end)
 	sides := b.tunnelSides(ctx.Conn(), w)
 	if s := b.attachWebSocket(rq, owner, answer); s != nil {
-		sides.Mover, owner.dialogue = s, &s.dialogue
+		sides.Mover = s
+		owner.socket = s
+	} else if rq.Kind == fleet.KindBayeux {
+		owner.next = nextUnread
 	}
 	owner.noteMovable(rq, d)
 	if rq.wait.socket != nil {
@@ -165,18 +167,21 @@ type tunnelOwner struct {
 	messages    prometheus.Counter
 	slot        *connSlot // the client connection's slot
 	endLoad     func()
-	dialogue    *wssession.Dialogue // nil if the WebSocket is not read
-	clientMoved bool                // the WebSocket continues without the comet
-	absence     movewire.Absence    // what the comet has said of the session in its close frame
+	socket      *webSocket       // nil if the WebSocket is not read
+	clientMoved bool             // the WebSocket continues without the comet
+	absence     movewire.Absence // what the comet has said of the session in its close frame
 	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.
 	placedForHandshake bool
+	hasTurn            bool // the next handshake was admitted together with the upgrade
+	next               nextBytes
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
 	mayPoll atomic.Bool
 
 	client  arrival.Client
 	address uint64             // the client's, see [fleet.Fleet.AddressKey]
 	watched *handshakeWatch    // the handshake that awaits its reply, or nil
-	place   *concurrency.Place // for the handshake that comes with a repeated upgrade, or for a subscribe; usually nil
+	place   *concurrency.Place // for the handshake that comes with a repeated upgrade, or whose reply is not read; usually nil
+	wait    *socketWait        // of the handshake that is held back, or nil
 
 	// for a rebalancing
 	browser   clientKey
@@ -203,8 +208,9 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 	}
 	if place := rq.watched.takePlace(); rq.Rehandshake {
 		o.place = place
+		o.hasTurn = true
 	} else {
-		place.End(concurrency.Replied) // the handshake, if any, is up to the client
+		place.End(concurrency.Accepted) // the handshake, if any, is up to the client
 	}
 	if client != nil {
 		o.slot = client.slot.retain()
@@ -214,7 +220,7 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 
 // hasBayeuxSession reports whether the tunnel carries a Bayeux session. Anybody can open one that does not.
 func (o *tunnelOwner) hasBayeuxSession() bool {
-	return o.bayeux && (o.dialogue == nil || o.inSession.Load())
+	return o.bayeux && (o.socket == nil || o.inSession.Load())
 }
 
 // noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
@@ -227,8 +233,12 @@ func (o *tunnelOwner) noteDeparture(dr *drain) {
 // CountMessages counts messages.
 func (o *tunnelOwner) CountMessages(messages int) { o.messages.Add(float64(messages)) }
 
-// OnCometData shows that the comet is not silent, and that it serves a session.
+// OnCometData shows that the comet is not silent, and that it serves a session. Where replies are not read, any data is
+// taken for the reply to the handshake.
 func (o *tunnelOwner) OnCometData() {
+	if o.socket == nil {
+		o.endPlace(concurrency.Accepted)
+	}
 	c := o.comet.Current()
 	c.NoteResponse()
 	if o.bayeux && o.inSession.Load() {
@@ -237,7 +247,12 @@ func (o *tunnelOwner) OnCometData() {
 }
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
-func (o *tunnelOwner) Refuse(message []byte) []byte { return reply.RefuseLate(message, o.dialogue) }
+func (o *tunnelOwner) Refuse(message []byte) []byte {
+	if o.socket == nil {
+		return reply.RefuseLate(message, nil)
+	}
+	return reply.RefuseLate(message, &o.socket.dialogue)
+}
 
 // ReleaseOrder implements tunnel.Owner.
 func (o *tunnelOwner) ReleaseOrder() string {

@@ -1,21 +1,21 @@
-// Package concurrency limits the handshakes in progress at one server, and adapts that limit to what the server can take.
+// Package concurrency limits the logins in progress at one server, so that the server does not end up working only for clients
+// that have given up. The limit follows how much the server gets done. It does not fall because logins are slow or fail.
 //
 // # Places
 //
-// A new session waits in a queue for a [Place], and holds it until the server replies, or for at most [Deadline]. The next steps
-// of admitted clients take a place without waiting, and so go before further handshakes. No place is held while the server
-// waits for a client. The addresses in the queue take turns, and none holds more than three quarters of the places.
+// A request waits for a [Place], and holds it until it ends, or for at most 10 s. An accepted request also frees all older places,
+// because the requests that it has overtaken are not waiting in the server's queue. Users whose logins hang thus take up no room.
 //
-// # The limit
+// The newest waiter goes first, because its client has the most patience left. Addresses that already hold places go after the
+// others and take turns, and none holds more than seven eighths of the places.
 //
-// As in Envoy's adaptive concurrency filter, recent latency is compared with a baseline, which is the latency while almost
-// nothing else is in progress. Each prompt reply adds a place if somebody is waiting, so the limit doubles in each round trip.
-// Each slow reply or error removes half a place. A server that is slow but works in parallel thus gets many handshakes at
-// once, and one that queues them gets few. Denials are compared with a baseline of their own.
+// # The window
 //
-// Unlike in Envoy, the baseline has no phase of its own. The first replies give an estimate, and quiet times keep it current. If
-// the server has become slower, the limit falls until the baseline is measured again. Both latencies are percentiles of the
-// last few addresses, in which each has one vote, so one client cannot lower the limit.
+// A server has 16 places, and as many more as it has recently answered requests in the time of one login plus 2 s. By Little's
+// law, a server that queues logins then has a queue of a few seconds, and the window of one that works in parallel keeps growing.
+//
+// A server that accepts nobody gives no such measure. Usually its logins are slow or some of them hang, so the window opens by up
+// to 128 places. But if its last replies came late and in order, it is working off a backlog, and gets only a few requests.
 //
 // # Goroutines and locks
 //

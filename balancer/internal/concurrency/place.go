@@ -11,7 +11,7 @@ type state uint8
 const (
 	waiting state = iota
 	held
-	overdue // its request is still in progress, but the place has been freed
+	writtenOff // its request is still in progress, but the place has been freed
 	ended
 )
 
@@ -21,12 +21,10 @@ type Result uint8
 const (
 	// Unknown says nothing about the server, as when the client has gone.
 	Unknown Result = iota
-	// Replied means that the server has done the work.
+	// Accepted means that the server has let the client in.
+	Accepted
+	// Replied is any other reply. The server may have given it ahead of the logins in its queue.
 	Replied
-	// Denied means that the server has refused the client.
-	Denied
-	// Failed means an error of the server.
-	Failed
 )
 
 // Place is one request's part of the limit. A nil *Place has ended.
@@ -34,15 +32,14 @@ type Place struct {
 	// Fixed after construction.
 	limiter *Limiter
 	client  *client
-	step    Step
 
 	// Guarded by limiter.mu.
 	state state
-	at    *list.Element // in its client's queue, in Limiter.held or in Limiter.overdue
+	at    *list.Element // in its client's queue or in Limiter.held
 	wake  func()
 	began time.Time
-	// inProgressAtStart counts the requests of its step when it began, including itself.
-	inProgressAtStart int
+	// inProgress counts the places that were held when it began, including its own.
+	inProgress int
 }
 
 // IsWaiting reports whether the place is still in the queue.
@@ -83,17 +80,12 @@ func (p *Place) End(result Result) {
 	l := p.limiter
 	now := l.lock()
 	defer l.unlock(now)
-	if wasSent := p.state == held || p.state == overdue; wasSent && result != Unknown {
-		s := sample{step: p.step, address: p.client.address, latency: errorLatency}
-		if result == Denied {
-			s.step = denial
+	if p.state == held && result != Unknown {
+		if result == Accepted {
+			l.pace.add(now.Sub(p.began), p.inProgress)
+			l.noteAccepted(p)
 		}
-		if result != Failed {
-			s.latency = now.Sub(p.began)
-			s.isReply = true
-			s.isCalm = l.wasCalm(p)
-		}
-		l.limit.adapt(s, l.mayGrowFor(p))
+		l.window.addCredit(p.began)
 	}
 	l.release(p, ended)
 }

@@ -104,7 +104,11 @@ func (g *goroutineDriver) deliverRead(from side, c *chunk.Chunk, err error) {
 	}
 	writes := !to.writing
 	to.writing = true
-	g.reportEvents(from, eventloop.Readable)
+	events := eventloop.Readable
+	if from == clientSide && err != nil {
+		events |= eventloop.Hangup
+	}
+	g.reportEvents(from, events)
 	if writes {
 		g.writeLoop(from.other())
 	}
@@ -292,4 +296,5 @@ func (g *goroutineDriver) now() time.Time { return time.Now() }
 func (g *goroutineDriver) wake() {
 	g.withLock(func() { g.handleCloseRequests(); g.startCloseTimeout() })
 }
-func (g *goroutineDriver) stop() { go func() { g.running.Wait(); g.reportEnd() }() }
+func (g *goroutineDriver) wakeLater() { go g.wake() }
+func (g *goroutineDriver) stop()      { go func() { g.running.Wait(); g.reportEnd() }() }

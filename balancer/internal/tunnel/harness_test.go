@@ -27,6 +27,7 @@ type owner struct {
 }
 
 func (o *owner) CountMessages(messages int)       { o.messages.Add(int64(messages)) }
+func (o *owner) Admit(*Tunnel, []byte) Wait       { return nil }
 func (o *owner) OnCometData()                     {}
 func (o *owner) OnPanic(*panicguard.Panic)        { o.panics.Add(1) }
 func (o *owner) OnEnd(_ *Tunnel, why CloseReason) { o.ended <- why }

@@ -62,4 +62,5 @@ func (l *loopDriver) closeWrite(s side)   { _ = l.socket(s).CloseWrite() } // fa
 func (l *loopDriver) isDrained(side) bool { return true }
 func (l *loopDriver) now() time.Time      { return l.loop.Now() }
 func (l *loopDriver) wake()               { l.loop.Post(l.handleCloseRequests) }
+func (l *loopDriver) wakeLater()          { l.wake() }
 func (l *loopDriver) stop()               { l.reportEnd() }

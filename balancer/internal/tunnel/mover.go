@@ -84,10 +84,11 @@ func (r *relay) handleCometClose(p []byte) bool {
 // canAdviseHandshake reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
 func (r *relay) canAdviseHandshake() bool { return r.mover != nil && r.GracefulReason() == Draining }
 
-// isClientReadPaused reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
-// They wait in the socket, and are answered after the comet's last message.
+// isClientReadPaused reports whether the client's bytes are left in its socket. They wait there behind bytes that are held back,
+// or for the last message of a draining comet that has been sent a close frame.
 func (r *relay) isClientReadPaused() bool {
-	return r.late != nil && !r.cannotMove && r.canAdviseHandshake()
+	awaitsLastMessage := r.late != nil && !r.cannotMove && r.canAdviseHandshake()
+	return r.held != nil || awaitsLastMessage
 }
 
 // forwardFromClient forwards bytes from the client, through the mover if there is one.
@@ -102,7 +103,7 @@ func (r *relay) forwardFromClient(p []byte) bool {
 			return r.redirectClient()
 		}
 	}
-	return len(p) == 0 || r.forward(&r.up, p)
+	return len(p) == 0 || r.holdsBack(p) || r.forward(&r.up, p)
 }
 
 // canSwitchComet reports whether another comet could take over the stream to the client now.

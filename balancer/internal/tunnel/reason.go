@@ -22,8 +22,10 @@ const (
 	ClientStuck
 	// CometStuck: the comet accepted no data within the write timeout.
 	CometStuck
+	// Refused: a [Wait] has ended in a refusal.
+	Refused
 
-	numCloseReasons = int(CometStuck) + 1
+	numCloseReasons = int(Refused) + 1
 )
 
 // String is the metric label.
@@ -41,6 +43,8 @@ func (r CloseReason) String() string {
 		return "client_stuck"
 	case CometStuck:
 		return "comet_stuck"
+	case Refused:
+		return "refused"
 	}
 	return "End(" + strconv.Itoa(int(r)) + ")"
 }
@@ -48,10 +52,14 @@ func (r CloseReason) String() string {
 // closeCode returns the close code for the client, if a close frame can be sent. A comet that left without a
 // close frame is treated as down.
 func (r CloseReason) closeCode() wsframe.Code {
-	if r == Stopping {
+	switch r {
+	case Stopping:
 		return wsframe.GoingAway
+	case Refused:
+		return wsframe.TryLater
+	default:
+		return wsframe.Restart
 	}
-	return wsframe.Restart
 }
 
 // cometCloseFrame returns the close frame for the comet. The client of a draining comet does not come back to its

@@ -41,6 +41,8 @@ type driver interface {
 	now() time.Time
 	// wake has [relay.handleCloseRequests] called. Any goroutine may use it.
 	wake()
+	// wakeLater is like wake, but may also be called while the relay of any tunnel is at work.
+	wakeLater()
 	// stop is called after both sides were closed, and has [Tunnel.reportEnd] called.
 	stop()
 }
@@ -67,6 +69,7 @@ type relay struct {
 	closeLen                  uint8            // bytes in closeStart
 	finished                  bool
 	late                      *lateMessages // nil until the comet is sent a close frame
+	held                      *heldBytes    // nil unless bytes of the client wait
 }
 
 // stream is one direction.
@@ -111,6 +114,9 @@ func (r *relay) start(begun Preamble) {
 		}
 		return
 	}
+	if r.holdsBack(begun.Early) {
+		begun.Early = nil
+	}
 	r.countMessages(r.cometFrames.Feed(begun.Frames))
 	r.countMessages(r.clientFrames.Feed(begun.Early))
 	if r.write(&r.down, begun.Answer) && r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
@@ -118,7 +124,7 @@ func (r *relay) start(begun Preamble) {
 	}
 }
 
-// handleCloseRequests acts on CloseNow and CloseGracefully.
+// handleCloseRequests acts on CloseNow, CloseGracefully and Wake.
 func (r *relay) handleCloseRequests() {
 	defer panicguard.RecoverMarked(r.handlePanic)
 	r.applyPendingClose()
@@ -165,6 +171,9 @@ func (r *relay) destination(d *stream) side {
 func (r *relay) pump(d *stream) bool {
 	from := r.destination(d).other()
 	for d.mayRead && d.backlog == nil && !d.atEOF && !r.finished && !r.moving {
+		if d == &r.up && d.hungUp {
+			r.dropHeld() // Nobody is left to get the reply.
+		}
 		if d == &r.up && r.isClientReadPaused() {
 			return true
 		}

@@ -9,10 +9,13 @@ import (
 // This file closes tunnels. Unless noted otherwise, a bool result reports whether
 // the tunnel is still open.
 
-// applyPendingClose acts on a pending CloseNow or CloseGracefully.
+// applyPendingClose acts on a pending CloseNow or CloseGracefully. A graceful close follows the bytes that are held back.
 func (r *relay) applyPendingClose() bool {
 	if r.finished || r.finalSent {
 		return !r.finished
+	}
+	if r.held != nil && r.closeReason() == None {
+		return r.reviewHeld()
 	}
 	if r.GracefulReason() != None && r.closeReason() == None {
 		r.advanceClose()
@@ -137,6 +140,7 @@ func (r *relay) endClientStream() bool {
 		return !r.finished
 	}
 	r.cannotMove = true
+	r.dropHeld()
 	if !r.readLateMessages() {
 		return true
 	}
@@ -199,6 +203,7 @@ func (r *relay) closeBoth() {
 		return
 	}
 	r.finished = true
+	r.dropHeld()
 	r.driver.close(clientSide, false)
 	r.driver.close(cometSide, r.mustDenyDelivery(r.down.backlog != nil))
 	r.down.dropBacklog()

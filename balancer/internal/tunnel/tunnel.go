@@ -45,6 +45,8 @@ type Tunnel struct {
 // Owner receives the events of a tunnel that it opened. The driver calls its methods, which must not
 // block.
 type Owner interface {
+	// Admit is called before bytes of the client go to the comet. It returns nil unless they have to wait.
+	Admit(t *Tunnel, p []byte) Wait
 	// CountMessages records messages forwarded in either direction.
 	CountMessages(messages int)
 	// OnCometData is called when something has come from the comet.

@@ -77,3 +77,20 @@ func closeReplyCode(payload []byte) wsframe.Code {
 	}
 	return wsframe.Normal
 }
+
+// Peek returns the Bayeux messages of the first WebSocket message in a client's bytes, or nil if it cannot be read by itself. The
+// first message on a WebSocket usually can, because its compression refers to no earlier one.
+func Peek(p []byte) (messages []bayeux.Message) {
+	d, _ := New(wsframe.Negotiated{Deflate: true})
+	var done Progress
+	d.eachClientMessage(p, &done, func(m wsframe.Message) bool {
+		if m.Op >= wsframe.OpClose {
+			return true
+		}
+		if parsed, ok := parseMessages(m, &done); ok {
+			messages = parsed
+		}
+		return false
+	})
+	return messages
+}

@@ -138,7 +138,7 @@ type ClientResult struct {
 	First     []bayeux.Message // those of the first readable frame, if they were asked for
 }
 
-// FromClient processes bytes from the client to its comet.
+// FromClient processes bytes from the client to its comet. It stops after a handshake, which may have to wait for its turn.
 func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s ClientResult) {
 	defer panicguard.Mark()
 	d.eachClientMessage(p, &s.Progress, func(m wsframe.Message) bool {
@@ -166,7 +166,7 @@ func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s Clien
 		case m.Op < wsframe.OpClose && !ok:
 			d.untrackedUntil = now.Add(replyTimeout).UnixNano()
 		}
-		return true
+		return !s.Handshake
 	})
 	return s
 }
