@@ -176,6 +176,12 @@ func (c *channels) clientsOf(name string) (all []*Session) {
 	return all
 }
 
+func (c *channels) countSubscriptions(s *session) int {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return s.subscriptions.len()
+}
+
 // subscriptionsOf lists what a session has subscribed to, sorted.
 func (c *channels) subscriptionsOf(s *session) []string {
 	c.mu.RLock()

@@ -241,7 +241,8 @@
 // [New] starts none. [Server.Run] removes expired sessions, and starts and ends a goroutine that
 // notices when clients hang up. Each remote call has a goroutine, and so has a local session while
 // its callbacks run. With durable channels, two read and check the store, a few serve clients that
-// catch up, and a session has one while it has appends under way or is leaving in a move. [Server.Serve] adds those of fasthttp.
+// catch up, and a session has one while it has appends under way or is leaving in a move. A session also has one
+// while it has delayed subscribes. [Server.Serve] adds those of fasthttp.
 //
 // Connections that wait have neither a goroutine nor a buffer: idle connections, connects that have been held for more
 // than a few milliseconds, and silent WebSockets. They are parked (comet/internal/park), and a poller notices when the client

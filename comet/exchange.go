@@ -56,6 +56,7 @@ type exchange struct {
 	changes        *subscriptionChanges // nil unless a later request could overtake its subscribes and unsubscribes
 	unprepared     []bayeux.Message     // from the current run of subscribes on, until the policy has seen that
 	prepared       any                  // what the policy has made of it
+	detached       *Message             // the copy of its latest delayed subscribe
 	resetCheckedAt time.Time            // when the connection was last found not to be reset
 }
 

@@ -66,7 +66,7 @@ func (m *Message) Cookie(name string) string { return m.request.cookieValue(name
 func (m *Message) OriginChecked() bool { return m.request != nil && m.request.originChecked }
 
 // Arrived returns when callbacks saw the first message of the request or frame that carried this one. It is zero for
-// what the program publishes.
+// what the program publishes. For a [BatchPolicy], frames of subscribes that wait behind each other count as one.
 func (m *Message) Arrived() time.Time { return m.arrived }
 
 // RemoteAddr returns the remote address of the connection that carried the message. Behind a balancer
@@ -110,6 +110,15 @@ func (m *Message) withParams(params map[string]string) *Message {
 	return &copied
 }
 
+// cloneMessage returns a copy whose texts are no part of the request's body.
+func cloneMessage(m *bayeux.Message) bayeux.Message {
+	parsed, err := bayeux.Parse([]byte(m.Raw))
+	if err != nil || len(parsed) != 1 {
+		return *m // An extension has damaged the text.
+	}
+	return parsed[0]
+}
+
 // messageFor wraps m for callbacks. The wrapper is created on first use and shared by all of them.
 func (x *exchange) messageFor(m *bayeux.Message) *Message {
 	if x.message == nil || x.message.Message != m {
@@ -141,6 +150,17 @@ type requestInfo struct {
 }
 
 type header struct{ name, value string }
+
+// headerBytes returns the size of the copied headers.
+func (r *requestInfo) headerBytes() (size int) {
+	if r == nil {
+		return 0
+	}
+	for _, h := range r.headers {
+		size += len(h.value)
+	}
+	return size
+}
 
 // requestInfoOf returns nil if no callback is registered that could use the information.
 func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {

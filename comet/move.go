@@ -236,6 +236,13 @@ func (s *session) enterExchange(viaBalancer bool) *sessionMove {
 	return nil
 }
 
+// extendExchange counts work that outlasts the current exchange, after which another leaveExchange must follow.
+func (s *session) extendExchange() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.exchanges++
+}
+
 func (s *session) leaveExchange() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

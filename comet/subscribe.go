@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/comet/internal/turn"
 )
 
 // metaChannels are the meta channels that exist.
@@ -41,7 +42,11 @@ func (x *exchange) handleSubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux
 	p := x.parseResumeRequest(m)
 	for i, name := range names {
 		x.prepareSubscribe(m, names, i)
-		if bad := x.subscribeOne(m, name, p); bad != "" {
+		bad := x.subscribeOne(m, name, p)
+		if bad == turn.ErrMissed {
+			bad = x.delaySubscribe(m, name)
+		}
+		if bad != "" {
 			return reply.Fail(bad)
 		}
 	}
@@ -234,6 +239,7 @@ type pendingChanges struct {
 
 	mu       sync.Mutex
 	requests []*subscriptionChanges
+	delayed  *delayedSubscribes // This is nil while there are none.
 	// generation grows when what the policy has allowed so far may no longer hold.
 	generation int
 }
@@ -269,7 +275,7 @@ func (c *changingSessions) release(p *pendingChanges) {
 // subscriptionChanges are the subscribes and unsubscribes of one request.
 type subscriptionChanges struct {
 	of        *pendingChanges
-	overtaken map[string]bool // the channels that it shares with earlier requests; fixed after construction
+	overtaken map[string]bool // the channels that it shares with earlier requests; owned by its goroutine
 	// later has each of its channels, with the meta channel of the last message about it in a later request, if any.
 	// Guarded by of.mu.
 	later map[string]string
@@ -299,8 +305,8 @@ func (x *exchange) beginSubscriptionChanges(messages []bayeux.Message) {
 	for name, change := range last {
 		x.changes.later[name] = ""
 		for _, earlier := range p.requests {
-			if _, has := earlier.later[name]; has {
-				earlier.later[name], x.changes.overtaken[name] = change, true
+			if earlier.noteLater(change, name) {
+				x.changes.overtaken[name] = true
 			}
 		}
 	}
@@ -333,9 +339,21 @@ func (c *subscriptionChanges) applyUnlessOvertaken(change, channel string, do fu
 			c.generation = c.of.generation
 			return false
 		}
+		if d := c.of.delayed; d != nil && c.overtaken[channel] {
+			d.changes.noteLater(change, channel)
+		}
 	}
 	do()
 	return true
+}
+
+// noteLater records a later change, and reports whether it concerns this request. The caller holds c.of.mu.
+func (c *subscriptionChanges) noteLater(change, channel string) bool {
+	_, has := c.later[channel]
+	if has {
+		c.later[channel] = change
+	}
+	return has
 }
 
 func (c *subscriptionChanges) overtakesEarlier(channel string) bool {

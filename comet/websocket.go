@@ -52,16 +52,18 @@ func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener calle
 func (s *Server) parseFrame(k *socket, text []byte) {
 	messages, err := bayeux.Parse(text)
 	if err != nil {
+		k.flushBurst()
 		s.refuseFrame(k, refusalOf(err), wsframe.InvalidPayload, "not a list of messages")
 		return
 	}
-	s.handleFrame(messages, k)
+	k.receiveMessages(messages)
 }
 
 // handleFrame handles the messages of one frame. The socket is bound to the first message's session, even if
 // it served another before: a clientId may be used on any socket. (CometD keeps a socket with its
 // first session, and answers 402 to others while that session lives.)
-func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
+// With isBurst, the messages are those of several frames of k.burst, and each gets its reply in a frame of its own.
+func (s *Server) handleFrame(messages []bayeux.Message, k *socket, isBurst bool) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			s.log.Error("panic in a WebSocket", zap.Any("panic", fault), zap.Stack("stack"))
@@ -80,6 +82,9 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 		x.remote = k.forwarded
 	} else if k.request != nil {
 		x.remote = k.request.remote // as middleware has set it
+	}
+	if isBurst {
+		x.arrived = k.burst.began
 	}
 	defer x.leaveSession()
 	if !x.admitFrame(messages) {
@@ -101,10 +106,15 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
 		x.session.sendHandshakeReply(k, x.replies[0], x.withHandshake)
+	case isBurst:
+		for _, reply := range x.replies {
+			k.queueReplies(reply)
+		}
 	case len(x.replies) > 0 || len(messages) == 0:
 		k.queueReplies(x.replies...)
 	}
 	for _, c := range x.connects {
+		c.holdFor -= k.takeBurstDelay()
 		s.holdConnectOnSocket(x, c)
 	}
 	for _, f := range x.afterReply {

@@ -56,10 +56,11 @@ type socket struct {
 
 	// owned by the reader, which is one goroutine at a time
 	decoder        wsframe.Decoder
-	resetCheckedAt time.Time // when the connection was last found not to be reset
-	hadSession     bool      // it has served a session, so what its upgrade says may be out of date
-	moving         bool      // see handleMovedClose
-	handshakes     int       // how many have come, up to freeHandshakes
+	burst          *subscribeBurst // nil unless the latest frames were subscribes
+	resetCheckedAt time.Time       // when the connection was last found not to be reset
+	hadSession     bool            // it has served a session, so what its upgrade says may be out of date
+	moving         bool            // see handleMovedClose
+	handshakes     int             // how many have come, up to freeHandshakes
 
 	sentSinceConnect atomic.Int64 // bytes; see session.readingTimeLocked
 

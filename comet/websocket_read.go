@@ -99,6 +99,7 @@ func (k *socket) handleInput(p []byte, err error) bool {
 		var violation error
 		got, p, violation = k.nextFrame(p)
 		if violation != nil {
+			k.flushBurst()
 			k.refuseInvalidFrame(violation)
 			break
 		}
@@ -109,6 +110,7 @@ func (k *socket) handleInput(p []byte, err error) bool {
 			k.waitWhileReaderPaused() // compressed, one read holds a hundred full messages
 		}
 	}
+	k.flushBurst()
 	if err == nil || errors.Is(err, netpoll.ErrAgain) {
 		return k.continueReading()
 	}
@@ -175,6 +177,9 @@ func (k *socket) refuseInvalidFrame(violation error) {
 
 // receiveFrame handles a whole message or control frame.
 func (k *socket) receiveFrame(got wsframe.Message) {
+	if got.Op != wsframe.OpText {
+		k.flushBurst()
+	}
 	if !k.noteFrame() && got.Op != wsframe.OpClose {
 		return // ignore everything until the client's close frame or the timeout
 	}

@@ -11,10 +11,12 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/comet/internal/turn"
 )
 
 // No library repeats a subscribe that has failed, but all subscribe again in a new session. So a subscribe without a
-// clear answer is postponed: its session ends as soon as the backend allows it.
+// clear answer is postponed: its session ends as soon as the backend allows it. One that has only missed its turn is
+// left to the comet, which keeps the session.
 
 // Names of session attributes.
 const (
@@ -68,7 +70,8 @@ func (p *Policy) askSubscribe(s *comet.Session, user, channel string, m *comet.M
 	if !asked {
 		err = p.cfg.Backend.MaySubscribe(m, user, channel)
 	}
-	if err != nil && !errors.Is(err, backend.ErrRefused) {
+	hasFailed := err != nil && !errors.Is(err, backend.ErrRefused) && !errors.Is(err, turn.ErrMissed)
+	if hasFailed {
 		m.SetValue(postponed{}, true)
 		name := bayeux.CleanChannel(cmp.Or(m.Subscription.Text(), channel)) // differs for a derived channel
 		p.postponeSubscribe(s, postponement{strings.Clone(channel), strings.Clone(name), time.Now()})

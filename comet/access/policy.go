@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/comet/internal/turn"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/sessionnote"
@@ -276,9 +277,12 @@ func (p *Policy) applyRules(op Operation, s *comet.Session, channel string, m *c
 	case Granted:
 		return comet.Allow()
 	case AskBackend:
-		if err := p.askBackend(op, s, channel, m); err == nil {
+		switch err := p.askBackend(op, s, channel, m); {
+		case err == nil:
 			return comet.Allow()
-		} else if !errors.Is(err, backend.ErrRefused) {
+		case errors.Is(err, turn.ErrMissed):
+			return comet.Decision{Error: turn.ErrMissed}
+		case !errors.Is(err, backend.ErrRefused):
 			return comet.Deny(backend.Unavailable)
 		}
 	}

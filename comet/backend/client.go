@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -32,12 +31,6 @@ const (
 
 	maxDecision = 16 << 10 // bytes; the claims in it stay with a session, as those of a token do
 	maxResult   = 256 << 10
-)
-
-// Names of session attributes.
-const (
-	attributeBegun = "halley.backend.begun" // true once a subscribe has had its turn
-	attributeBusy  = "halley.backend.busy"  // when one was last turned away before that
 )
 
 // Unavailable is what clients are told if the backend has not said yes or no.
@@ -117,71 +110,15 @@ func (c *Client) Cookie() string {
 
 // Identify asks whose cookie the handshake m has. The caller must have seen to [comet.Message.OriginChecked].
 func (c *Client) Identify(m *comet.Message) (Identity, error) {
-	return ask(c.life, c, question{c.handshakes, sender{party: addressParty(m.From)}, "handshake", c.LoginOf(m), false}, readIdentity)
-}
-
-// MaySubscribe asks whether the sender of m may subscribe to a channel or pattern; nil means yes. An empty user is none.
-func (c *Client) MaySubscribe(m *comet.Message, user, channel string) error {
-	// A subscribe without an answer costs a session all that it has. So those that have begun go first: in a herd that
-	// took turns, hardly any would get all its answers, and the rest would begin again without end.
-	begun := m.From.Attribute(attributeBegun) != nil
-	if busy, ok := m.From.Attribute(attributeBusy).(time.Time); ok && time.Since(busy) < maxWait {
-		return errBusy // it has to begin again anyway
-	}
-	err := c.askPermission(m, "subscribe", operation{User: userName(user), Channel: channel}, begun)
-	switch {
-	case begun:
-	case errors.Is(err, errBusy):
-		m.From.SetAttribute(attributeBusy, time.Now())
-	default:
-		m.From.SetAttribute(attributeBegun, true)
-	}
-	return err
-}
-
-// MaySubscribeAll is [Client.MaySubscribe] for several channels at a time. It returns the answer for each.
-func (c *Client) MaySubscribeAll(m *comet.Message, user string, channels []string) map[string]error {
-	answers, next := make([]error, len(channels)), make(chan int, len(channels))
-	for i, channel := range channels {
-		if i == 0 && m.From.Attribute(attributeBegun) == nil {
-			answers[i] = c.MaySubscribe(m, user, channel) // alone, so that the others belong to a session that has begun
-		} else {
-			next <- i
-		}
-	}
-	close(next)
-	var workers sync.WaitGroup
-	for range min(len(next), maxPartyRunning) {
-		workers.Go(func() {
-			for i := range next {
-				answers[i] = c.MaySubscribe(m, user, channels[i])
-			}
-		})
-	}
-	workers.Wait()
-	byChannel := make(map[string]error, len(channels))
-	for i, channel := range channels {
-		byChannel[channel] = answers[i]
-	}
-	return byChannel
-}
-
-// RetrySubscribe repeats the question of [Client.MaySubscribe] when no client waits for the answer.
-func (c *Client) RetrySubscribe(s *comet.Session, user, channel string) error {
-	o := operation{User: userName(user), Channel: channel}
-	_, err := ask(c.life, c, question{c.permits, o.senderOf(s), "subscribe", o, false}, readPermission)
-	return err
+	return ask(c.life, c, question{c.handshakes, sender{party: addressParty(m.From)}, "handshake", c.LoginOf(m), classBrief}, readIdentity)
 }
 
 // MayPublish is like [Client.MaySubscribe], and also shows the backend the data of m.
 func (c *Client) MayPublish(m *comet.Message, user, channel string) error {
-	return c.askPermission(m, "publish", operation{userName(user), channel, m.Data}, false)
-}
-
-func (c *Client) askPermission(m *comet.Message, kind string, o operation, urgent bool) error {
+	o := operation{userName(user), channel, m.Data}
 	ctx, cancel := context.WithDeadline(c.life, m.Arrived().Add(requestBudget))
 	defer cancel()
-	_, err := ask(ctx, c, question{c.permits, o.senderOf(m.From), kind, o, urgent}, readPermission)
+	_, err := ask(ctx, c, question{c.permits, o.senderOf(m.From), "publish", o, classBrief}, readPermission)
 	return err
 }
 
@@ -200,8 +137,8 @@ func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) er
 // long as the comet runs, also after its session or the server's timeout.
 func (c *Client) admitCall(m *comet.Message, user string) (comet.Call, bayeux.Error) {
 	o := operation{userName(user), bayeux.CleanChannel(m.Channel), m.Data}
-	q := question{c.calls, o.senderOf(m.From), "call", o, true}
-	own, err := q.lane.reserveCall(q.from)
+	q := question{c.calls, o.senderOf(m.From), "call", o, classCall}
+	own, err := q.lane.reserveCall(q)
 	if err != nil {
 		c.recordOutcome(q, response{}, err)
 		if errors.Is(err, errBusy) {
@@ -210,7 +147,12 @@ func (c *Client) admitCall(m *comet.Message, user string) (comet.Call, bayeux.Er
 		return nil, bayeux.Denied(bayeux.OperationPublish, Unavailable)
 	}
 	return func(context.Context, *comet.Message) (any, error) {
-		result, err := askQueued(c.life, c, q, own, readResult)
+		leave, err := q.lane.acquireSlot(c.life, own, q.class)
+		if err != nil {
+			c.recordOutcome(q, response{}, err)
+			return nil, failureOf(err)
+		}
+		result, err := askInTurn(c.life, c, q, leave, readResult)
 		if err != nil {
 			return nil, failureOf(err)
 		}

@@ -21,8 +21,11 @@
 //
 // Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
 // user, or for a handshake an address. The visitors at one address are a party with 24. Up to 2,048 requests are in a lane, 16 for
-// each place of a party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions, and wait
-// until 9 s after their request. A call is confirmed only if there is room in its lane, and is then sent however long it
+// each place of a party, and each waits for 2 s at most.
+// Subscribes do not count towards those numbers. Of each request of a client, one waits at a time, for up to 6 s and until 9 s
+// after that request. If that is not enough although the backend works, the subscribe has only missed its turn, and is asked
+// about again within the same session. Subscribes, renewals of tokens and publishes take turns at the lane's free places.
+// A call is confirmed only if there is room in its lane, and is then sent however long it
 // waits. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
 //
 // A party whose request gets no answer, or status 502, 503 or 504, is a suspect for 30 s, or until it gets one. All

@@ -23,6 +23,22 @@ const (
 	suspectTime       = 30 * time.Second
 )
 
+// class says how a request waits for its turn.
+type class struct {
+	patience  time.Duration // Zero means that it waits for as long as its context lets it.
+	isCounted bool          // It counts towards maxEntered and enteredPerPlace, and is refused beyond them.
+	gate      int           // This is an index into lane.gates.
+}
+
+// Questions about subscriptions are not counted, because only one of them waits for each request of a client. Their patience
+// leaves time for the answer. Otherwise a long queue would send only questions that are about to be abandoned.
+var (
+	classBrief     = class{patience: maxWait, isCounted: true}
+	classCall      = class{isCounted: true}
+	classSubscribe = class{patience: requestBudget - questionTimeout, gate: 1}
+	classRenewal   = class{patience: requestBudget - questionTimeout, gate: 2}
+)
+
 // allSuspects is the party in whose share the requests of all suspects are.
 const allSuspects = ""
 
@@ -42,7 +58,8 @@ type lane struct {
 	timeout   time.Duration
 	maxAnswer int
 	running   chan struct{}
-	gate      chan struct{} // held while waiting for running, so that those who skip it have one request ahead of them, not all
+	// A request holds the gate of its class while it waits for running. The classes thus take turns, however long their queues are.
+	gates [3]chan struct{}
 
 	mu sync.Mutex
 	// guarded by mu
@@ -68,26 +85,41 @@ type suspect struct {
 type share struct {
 	party   string
 	running chan struct{}
-	entered int // guarded by the lane
+	// guarded by the lane
+	requests int
+	entered  int // These are the requests that are counted.
 }
 
 func newLane(timeout time.Duration, maxAnswer int) *lane {
-	return &lane{
-		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning), gate: make(chan struct{}, 1),
+	l := &lane{
+		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning),
 		shares: make(map[string]*share), suspects: make(map[string]suspect),
 	}
+	for i := range l.gates {
+		l.gates[i] = make(chan struct{}, 1)
+	}
+	return l
+}
+
+// awaitTurn is joinQueue followed by acquireSlot.
+func (l *lane) awaitTurn(ctx context.Context, q question) (leave func(), err error) {
+	own, err := l.joinQueue(q.from, q.class)
+	if err != nil {
+		return nil, err
+	}
+	return l.acquireSlot(ctx, own, q.class)
 }
 
 // acquireSlot waits until a request that has joined a share may be sent. Without an error, leave must be called when it is
-// over. An urgent request passes the others, and waits for as long as ctx lets it.
-func (l *lane) acquireSlot(ctx context.Context, own *share, urgent bool) (leave func(), err error) {
+// over.
+func (l *lane) acquireSlot(ctx context.Context, own *share, c class) (leave func(), err error) {
 	if ctx.Err() != nil {
-		l.leaveQueue(own)
+		l.leaveQueue(own, c)
 		return nil, errAbandoned
 	}
 	var timeout <-chan time.Time
-	if !urgent {
-		timeout = time.After(maxWait)
+	if c.patience > 0 {
+		timeout = time.After(c.patience)
 	}
 	take := func(places chan struct{}) bool {
 		select {
@@ -101,29 +133,27 @@ func (l *lane) acquireSlot(ctx context.Context, own *share, urgent bool) (leave 
 		return false
 	}
 	if !take(own.running) {
-		l.leaveQueue(own)
+		l.leaveQueue(own, c)
 		return nil, err
 	}
-	if urgent {
+	if gate := l.gates[c.gate]; take(gate) {
 		take(l.running)
-	} else if take(l.gate) {
-		take(l.running)
-		<-l.gate
+		<-gate
 	}
 	if err != nil {
 		<-own.running
-		l.leaveQueue(own)
+		l.leaveQueue(own, c)
 		return nil, err
 	}
 	return func() {
 		<-l.running
 		<-own.running
-		l.leaveQueue(own)
+		l.leaveQueue(own, c)
 	}, nil
 }
 
 // joinQueue counts a request, if there is room for it to wait. Without an error, acquireSlot or leaveQueue must follow.
-func (l *lane) joinQueue(from sender) (*share, error) {
+func (l *lane) joinQueue(from sender, c class) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.suspects, func(_ string, s suspect) bool { return time.Since(s.failed) > suspectTime })
@@ -137,33 +167,40 @@ func (l *lane) joinQueue(from sender) (*share, error) {
 		places = maxCrowdRunning
 	}
 	own := l.shares[party]
+	isFull := l.entered >= maxEntered || (own != nil && own.entered >= enteredPerPlace*cap(own.running))
 	switch {
-	case l.entered >= maxEntered, own != nil && own.entered >= enteredPerPlace*cap(own.running):
+	case isFull && c.isCounted:
 		return nil, errBusy
 	case own == nil:
 		own = &share{party: party, running: make(chan struct{}, places)}
 		l.shares[party] = own
 	}
-	l.entered++
-	own.entered++
+	own.requests++
+	if c.isCounted {
+		l.entered++
+		own.entered++
+	}
 	return own, nil
 }
 
-func (l *lane) leaveQueue(own *share) {
+func (l *lane) leaveQueue(own *share, c class) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.entered--
-	own.entered--
-	if own.entered == 0 {
+	if c.isCounted {
+		l.entered--
+		own.entered--
+	}
+	own.requests--
+	if own.requests == 0 {
 		delete(l.shares, own.party)
 	}
 }
 
 // reserveCall is joinQueue for a request that will be sent even if the backend goes down while it waits.
-func (l *lane) reserveCall(from sender) (*share, error) {
-	own, err := l.joinQueue(from)
-	if err == nil && !l.maySend(from) {
-		l.leaveQueue(own)
+func (l *lane) reserveCall(q question) (*share, error) {
+	own, err := l.joinQueue(q.from, q.class)
+	if err == nil && !l.maySend(q.from) {
+		l.leaveQueue(own, q.class)
 		return nil, errDown
 	}
 	return own, err
@@ -178,6 +215,14 @@ func (l *lane) maySend(from sender) bool {
 	}
 	l.nextProbe = time.Now().Add(probePause)
 	return true
+}
+
+// isFailingFor reports whether a sender's wait is the backend's fault, rather than that of the limits alone.
+func (l *lane) isFailingFor(from sender) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	hasFailed := l.suspects[from.party].sessions[from.session]
+	return l.isBackendDownLocked() || (hasFailed && l.failures > 0)
 }
 
 func (l *lane) isBackendDownLocked() bool { return l.failures >= failuresUntilDown }

@@ -22,12 +22,11 @@ import (
 
 // question is one request to the backend.
 type question struct {
-	lane *lane
-	from sender
-	kind string // the type in the body
-	data any
-	// urgent is for one whose failure costs much; see lane.acquireSlot.
-	urgent bool
+	lane  *lane
+	from  sender
+	kind  string // the type in the body
+	data  any
+	class class
 }
 
 // response is what has come for a question, if anything.
@@ -46,17 +45,17 @@ func (r *response) isHTML() bool {
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
-	own, err := q.lane.joinQueue(q.from)
+	leave, err := q.lane.awaitTurn(ctx, q)
 	if err != nil {
 		c.recordOutcome(q, response{}, err)
 		return result, err
 	}
-	return askQueued(ctx, c, q, own, read)
+	return askInTurn(ctx, c, q, leave, read)
 }
 
-// askQueued is ask for a question that has joined its lane.
-func askQueued[T any](ctx context.Context, c *Client, q question, own *share, read func(int, []byte) (T, error)) (result T, err error) {
-	r := c.sendWhenAdmitted(ctx, q, own)
+// askInTurn is ask for a question that has its place, which leave gives up.
+func askInTurn[T any](ctx context.Context, c *Client, q question, leave func(), read func(int, []byte) (T, error)) (result T, err error) {
+	r := c.send(ctx, q, leave)
 	switch {
 	case r.err != nil:
 		err = r.err
@@ -69,12 +68,8 @@ func askQueued[T any](ctx context.Context, c *Client, q question, own *share, re
 	return result, err
 }
 
-// sendWhenAdmitted returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
-func (c *Client) sendWhenAdmitted(ctx context.Context, q question, own *share) response {
-	leave, err := q.lane.acquireSlot(ctx, own, q.urgent)
-	if err != nil {
-		return response{err: err}
-	}
+// send returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
+func (c *Client) send(ctx context.Context, q question, leave func()) response {
 	if q.lane != c.calls && !q.lane.maySend(q.from) { // calls have reserved their turn
 		leave()
 		return response{err: errDown}

@@ -38,7 +38,7 @@ func newClient(t *testing.T, cfg Config) *Client {
 }
 
 func (c *Client) try(ctx context.Context, l *lane, party string) error {
-	_, err := ask(ctx, c, question{l, sender{party: party}, "publish", "hunter2", false}, readPermission)
+	_, err := ask(ctx, c, question{l, sender{party: party}, "publish", "hunter2", classBrief}, readPermission)
 	return err
 }
 
@@ -204,7 +204,7 @@ func startFake(t *testing.T, status int, delay time.Duration) (*Client, *fake) {
 		time.Sleep(callTimeout) // for the requests that nobody waits for
 		c.permits.mu.Lock()
 		defer c.permits.mu.Unlock()
-		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running)+len(l.gate) != 0 {
+		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running)+len(l.gates[classBrief.gate]) != 0 {
 			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
 		}
 	})
@@ -342,7 +342,7 @@ func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
 				for i := range 48 {
 					all.Go(func() {
 						for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-							_, _ = ask(ctx, c, question{c.permits, sender{party: fmt.Sprint(i % 6)}, "publish", "poison", false}, readPermission)
+							_, _ = ask(ctx, c, question{c.permits, sender{party: fmt.Sprint(i % 6)}, "publish", "poison", classBrief}, readPermission)
 						}
 					})
 				}
@@ -385,7 +385,7 @@ func TestSessionsOfOneAddressHoldBackNoOther(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		c, f := startFake(t, 503, 0)
 		for i := range 2 * maxSuspects {
-			_, _ = ask(t.Context(), c, question{c.permits, sender{"office", true, fmt.Sprint(i)}, "subscribe", "", false}, readPermission)
+			_, _ = ask(t.Context(), c, question{c.permits, sender{"office", true, fmt.Sprint(i)}, "subscribe", "", classBrief}, readPermission)
 		}
 		f.status.Store(200)
 		if err := c.try(t.Context(), c.permits, "ann"); err != nil || f.requests.Load() != maxSuspects+1 {

@@ -351,42 +351,6 @@ func TestUnavailableBackendSendsClientsRound(t *testing.T) {
 	})
 }
 
-func TestSlowBatchEndsBeforeTheClientGivesUp(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		a := newApplication(t, nil)
-		ann := a.login(hello)
-		a.answers(200, isAnn, 2*time.Second)
-		start := time.Now()
-		a.post(ann.subscribeRooms(100), succeeded, "backend_unavailable")
-		if took := time.Since(start); took >= 10*time.Second {
-			a.t.Errorf("it took %v", took)
-		}
-	})
-}
-
-// Five times as many subscribes come as the backend can answer. It must not work for sessions that are then ended.
-func TestHerdFinishesTheSessionsThatItBegins(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
-		a.answers(200, isAnn, 900*time.Millisecond)
-		var all sync.WaitGroup
-		for i := range 200 {
-			time.Sleep(30 * time.Millisecond)
-			all.Go(func() {
-				v := a.visitFrom(i)
-				if strings.Contains(a.post(v.subscribe("/rooms/1")), succeeded) {
-					if answer := a.post(v.subscribeRooms(4)); strings.Count(answer, succeeded) != 4 {
-						a.t.Errorf("after the first subscribe: %s", answer)
-					}
-				}
-			})
-		}
-		all.Wait()
-	})
-}
-
 func TestCallsAreAnsweredToTheCaller(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

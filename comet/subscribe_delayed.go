@@ -1,0 +1,155 @@
+package comet
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/comet/internal/turn"
+)
+
+// A subscribe may still be waiting for its turn at the backend when its client is about to give up on the reply. CometD's and
+// Faye's clients never repeat a failed subscribe, and a new session would only repeat the burst that has caused the wait. So
+// the comet confirms such a subscribe, and goes on asking. Nothing is delivered on its channel until it has been allowed.
+
+const (
+	// maxDelayedBytes limits the memory of a session's delayed subscribes, also if MaxSubscriptions does not.
+	maxDelayedBytes = 2 << 20
+	// delayedOverhead is about how many bytes one of them takes apart from its texts.
+	delayedOverhead = 512
+)
+
+// delayedSubscribes are those of one session. They have a goroutine, and are guarded by the session's pendingChanges.
+type delayedSubscribes struct {
+	changes *subscriptionChanges // They count as one request, which later ones can overtake.
+	waiting []delayedSubscribe
+	bytes   int // This includes those that are done, because changes still has their names.
+}
+
+type delayedSubscribe struct {
+	name    string
+	message *Message // The names of an array share it.
+}
+
+// delaySubscribe takes over a subscribe that has missed its turn, and returns the error for its reply, if any.
+func (x *exchange) delaySubscribe(in *bayeux.Message, name string) bayeux.Error {
+	// A client that resumes repeats its subscribes, and relies on the position in a successful reply.
+	if resumes := in.ExtField(resume.Ext) != ""; resumes || x.changes == nil {
+		return bayeux.ErrorTooMany
+	}
+	p := x.changes.of
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if x.changes.later[name] == bayeux.MetaUnsubscribe {
+		return ""
+	}
+	if p.delayed == nil && !x.srv.startDelayedLocked(p) {
+		return bayeux.ErrorSessionUnknown
+	}
+	d := p.delayed
+	limit := x.srv.cfg.MaxSubscriptions
+	hasTooMany := limit > 0 && x.srv.channels.countSubscriptions(x.session)+len(d.waiting) >= limit
+	if hasTooMany || d.bytes > maxDelayedBytes {
+		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonLimit)
+	}
+	if x.detached == nil {
+		d.bytes += x.request.headerBytes()
+	}
+	if x.detached == nil || x.detached.Raw != in.Raw {
+		x.detached = x.messageFor(in).detach()
+		d.bytes += len(in.Raw)
+	}
+	name = strings.Clone(name)
+	d.bytes += len(name) + delayedOverhead
+	d.waiting = append(d.waiting, delayedSubscribe{name, x.detached})
+	d.changes.later[name] = ""
+	x.changes.overtaken[name] = true // The same request may go on to unsubscribe.
+	return ""
+}
+
+// detach returns a copy for another goroutine, which does not keep the rest of the request's body in memory.
+func (m *Message) detach() *Message {
+	return &Message{Message: new(cloneMessage(m.Message)), From: m.From, request: m.request, values: maps.Clone(m.values)}
+}
+
+// startDelayedLocked sets p.delayed and starts its goroutine. It returns false if the comet has stopped.
+func (s *Server) startDelayedLocked(p *pendingChanges) bool {
+	if !s.callbacks.Enter() {
+		return false
+	}
+	changes := &subscriptionChanges{of: s.channels.changing.acquire(p.session), later: map[string]string{}, generation: p.generation}
+	p.requests = append(p.requests, changes)
+	p.delayed = &delayedSubscribes{changes: changes}
+	p.session.extendExchange() // A move must not leave these subscribes behind.
+	x := &exchange{srv: s, session: p.session, entered: p.session, changes: changes}
+	go func() {
+		defer s.callbacks.Exit()
+		defer x.leaveSession()
+		defer x.endSubscriptionChanges()
+		for next := p.takeDelayed(nil); len(next) > 0; {
+			next = p.takeDelayed(x.judgeDelayed(next))
+		}
+	}()
+	return true
+}
+
+// takeDelayed returns the subscribes to judge next, beginning with missed. If there are none, the goroutine must end.
+func (p *pendingChanges) takeDelayed(missed []delayedSubscribe) []delayedSubscribe {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := p.delayed
+	all := slices.DeleteFunc(slices.Insert(d.waiting, 0, missed...), func(one delayedSubscribe) bool {
+		return d.changes.later[one.name] == bayeux.MetaUnsubscribe
+	})
+	if len(all) == 0 || !p.session.asPublic().State().isLive() {
+		p.delayed = nil
+		return nil
+	}
+	n := min(len(all), arrayStep)
+	d.waiting = all[n:]
+	return all[:n]
+}
+
+// judgeDelayed handles subscribes as if they had just arrived, and returns those that have missed their turn again.
+func (x *exchange) judgeDelayed(subscribes []delayedSubscribe) (missed []delayedSubscribe) {
+	var names []string
+	var messages []Message
+	for _, one := range subscribes {
+		m := *one.message // Callbacks may have kept the message of an earlier attempt.
+		m.arrived = time.Now()
+		messages = append(messages, m)
+		names = append(names, one.name)
+	}
+	x.prepared = nil
+	if policy, ok := x.srv.policy.(BatchPolicy); ok {
+		x.prepared = x.srv.prepareChannels(policy, names, &messages[0])
+	}
+	for i, one := range subscribes {
+		x.message = &messages[i]
+		x.message.prepared = x.prepared
+		in := x.message.Message
+		switch bad := x.subscribeOne(in, one.name, x.parseResumeRequest(in)); bad {
+		case "":
+		case turn.ErrMissed:
+			missed = append(missed, one)
+		default:
+			x.session.refuseDelayed(one, bad)
+		}
+	}
+	return missed
+}
+
+// refuseDelayed corrects the confirmation with a second reply. The session stays, because a new one would end the same way.
+func (s *session) refuseDelayed(one delayedSubscribe, bad bayeux.Error) {
+	s.srv.stats.countError(bad)
+	s.recordRefusal(bayeux.OperationSubscribe, one.name, bad)
+	reply := bayeux.ReplyTo(one.message.Message).Fail(bad)
+	reply.Subscription = bayeux.String(one.name)
+	notice := newOutgoing(bayeux.MetaSubscribe, reply.AppendJSON(nil), 0)
+	if why, ok := s.enqueue(notice); !ok {
+		s.srv.handleOverflow(s, why, notice)
+	}
+}
