@@ -36,6 +36,8 @@ const (
 	ErrorPublishLimit Error = "429:publish_limit:too_many_requests"
 	// ErrorPublishSize: the message has more than all the bytes of such a limit, so waiting is no use.
 	ErrorPublishSize Error = "413:publish_limit:too_large"
+	// ErrorTooLarge: the publish is larger than the server accepts, so sending it again is no use.
+	ErrorTooLarge Error = "413::too_large"
 	// ErrorNoPresence: a subscribe has [ExtPresence], and nobody is counted on its channel.
 	ErrorNoPresence Error = "400::no_presence"
 
@@ -66,7 +68,7 @@ func (e Error) Kind() string {
 	case ErrorChannelMissing, ErrorDataMissing, ErrorSessionUnknown, ErrorHandshakeDenied, ErrorHandshakeFailed,
 		ErrorSubscriptionMissing, ErrorSubscriptionInvalid, ErrorSubscribeFailed, ErrorUnsubscribeFailed,
 		ErrorMessageDeleted, ErrorChannelInvalid, ErrorMessageIDInvalid, ErrorInternal, ErrorTooManyCalls,
-		ErrorNotKept, ErrorStoreTimeout, ErrorPublishLimit, ErrorPublishSize, ErrorNoPresence,
+		ErrorNotKept, ErrorStoreTimeout, ErrorPublishLimit, ErrorPublishSize, ErrorTooLarge, ErrorNoPresence,
 		ErrorHistoryInvalid, ErrorNotDurable, ErrorNotSubscribed, ErrorCometLost, ErrorNoComet, ErrorTooMany:
 		return string(e)
 	}

@@ -129,6 +129,8 @@ func (x *exchange) sender() *session {
 func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingConnect, *pendingAppend) {
 	reply := bayeux.ReplyTo(in)
 	switch {
+	case isOversizedStub(in):
+		return reply.Fail(bayeux.ErrorTooLarge), nil, nil
 	case in.Channel == "":
 		return reply.Fail(bayeux.ErrorChannelMissing), nil, nil
 	case !bayeux.ValidChannel(in.Channel):

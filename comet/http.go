@@ -80,7 +80,10 @@ func (s *Server) refuseOrigin(ctx *fasthttp.RequestCtx, origin string) {
 // isBayeuxPath reports whether a request is for the Bayeux endpoint. No path of the API is, even without an API and with the
 // Path /: a program may have mounted the server there without its login.
 func (s *Server) isBayeuxPath(uri *fasthttp.URI) bool {
-	path := uri.PathOriginal()
+	return s.isBayeuxRawPath(uri.PathOriginal())
+}
+
+func (s *Server) isBayeuxRawPath(path []byte) bool {
 	if len(path) == 0 || path[0] != '/' {
 		path = append([]byte{'/'}, path...) // a router has stripped the slash with a prefix
 	}
@@ -122,11 +125,19 @@ func (s *Server) parseMessages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.
 	size := 0
 	for _, text := range texts {
 		size += len(text)
-		if size > s.cfg.MaxMessageSize {
-			return nil, fasthttp.ErrBodyTooLarge
-		}
 	}
-	return bayeux.ParseAll(texts)
+	if size <= s.cfg.MaxMessageSize {
+		return bayeux.ParseAll(texts)
+	}
+	if size > s.maxOversized() {
+		return nil, fasthttp.ErrBodyTooLarge
+	}
+	messages, ok := parseOversized(texts, s.cfg.MaxMessageSize)
+	if !ok {
+		return nil, fasthttp.ErrBodyTooLarge
+	}
+	s.countOversized(ctx.RemoteAddr(), messages)
+	return messages, nil
 }
 
 // refuseRequest answers an invalid Bayeux request in plain text.
@@ -214,14 +225,19 @@ func (s *Server) readStreamedBody(ctx *fasthttp.RequestCtx) error {
 		return nil
 	}
 	length := ctx.Request.Header.ContentLength()
-	if length > s.maxBody() {
+	announced := int64(length)
+	if c := httpConnOf(ctx); c != nil {
+		announced = c.request.ContentLength
+	}
+	limit := s.bodyLimit(ctx.URI().PathOriginal(), announced)
+	if length > limit {
 		return fasthttp.ErrBodyTooLarge
 	}
-	body, err := io.ReadAll(io.LimitReader(stream, int64(s.maxBody())+1))
+	body, err := io.ReadAll(io.LimitReader(stream, int64(limit)+1))
 	switch {
 	case err != nil:
 		return fmt.Errorf("read request body: %w", err)
-	case len(body) > s.maxBody():
+	case len(body) > limit:
 		return fasthttp.ErrBodyTooLarge
 	case len(body) < length:
 		return io.ErrUnexpectedEOF
@@ -232,5 +248,5 @@ func (s *Server) readStreamedBody(ctx *fasthttp.RequestCtx) error {
 
 // maxBody is twice MaxMessageSize, which is enforced later. A slightly oversized body is read in full,
 // so that its sender sees the 413 with its CORS headers. With a much larger body, the connection may
-// close before the sender sees the response.
+// close before the sender sees the response. See bodyLimit for the exception.
 func (s *Server) maxBody() int { return multiplyCapped(s.cfg.MaxMessageSize, 2) }

@@ -148,7 +148,7 @@ func TestNotHTTP(t *testing.T) {
 	}{
 		{"garbage", "\x16\x03\x01 hello\r\n\r\n", "HTTP/1.1 400 ", RefusedHTTP},
 		{"header too large", "GET /cometd?x=" + strings.Repeat("x", 19<<10) + " HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 431 ", RefusedHeader},
-		{"body too large", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n", "HTTP/1.1 413 ", RefusedTooLarge},
+		{"body too large", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n", "HTTP/1.1 413 ", RefusedTooLarge},
 		{"too slow", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n[", "HTTP/1.1 408 ", RefusedSlow},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -342,7 +342,7 @@ func TestOneRequestIsOne(t *testing.T) {
 		{"a head that ends in bare LFs", "GET /cometd HTTP/1.1\r\nHost: x\n\n" + inside, "400", false, ""},
 		{"a folded length", "POST /cometd HTTP/1.1\r\nHost: x\r\nX: 1\r\n Content-Length: 99\r\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
 		{"a space in a name", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent Length: 99\r\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
-		{"a body that is too large", "POST /cometd HTTP/1.1\r\nHost: x\r\n" + length(strings.Repeat(" ", 200<<10)) + inside, "413", false, "plain"},
+		{"a body that is too large", "POST /cometd HTTP/1.1\r\nHost: x\r\n" + "Content-Length: 2000000\r\n\r\n" + strings.Repeat(" ", 200<<10) + inside, "413", false, "plain"},
 		{"a broken chunk", "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n[{}]xx" + inside, "400", false, ""},
 	} {
 		for _, server := range []string{"own", "plain", "streaming"} {

@@ -94,6 +94,9 @@ func (s *Server) countRefusal(why Refusal, fields ...zap.Field) {
 	if why == RefusedPanic {
 		s.stats.panics.Inc()
 	}
+	if why == RefusedTooLarge {
+		s.warnTooLarge(fields)
+	}
 	s.log.Debug("refused", append(fields, zap.String("reason", string(why)))...)
 }
 

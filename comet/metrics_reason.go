@@ -9,7 +9,7 @@ const (
 	RefusedJSON      Refusal = "json"                // [400, 1007] not JSON in UTF-8
 	RefusedShape     Refusal = "shape"               // [400, 1007] JSON, but no list of messages, or a field twice
 	RefusedAlone     Refusal = "handshake_not_alone" // [400, 1008] a handshake among other messages
-	RefusedTooLarge  Refusal = "too_large"           // [413, 1009] over MaxMessageSize
+	RefusedTooLarge  Refusal = "too_large"           // [413, 1009, or a reply] over MaxMessageSize
 	RefusedHeader    Refusal = "header_too_large"    // [431]
 	RefusedHTTP      Refusal = "http"                // [400] not HTTP
 	RefusedSlow      Refusal = "read_timeout"        // [408] the request did not come in time

@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
 
 	"github.com/halleycomet/halley/comet/internal/journal"
 	"github.com/halleycomet/halley/comet/internal/park"
@@ -63,7 +64,10 @@ type Server struct {
 	callbacks *tasks.Group // local session callbacks, and Reply extensions for held connects
 	handlers  *tasks.Group // calls of ServeHTTP
 
+	oversizedReads *rate.Limiter // see publish_oversized.go
+
 	// warnings that clients cause
+	oversizedWarnings  loglimit.Limiter // about input over MaxMessageSize
 	queueWarnings      loglimit.Limiter // about full queues
 	unreadableWarnings loglimit.Limiter // about messages that CometD's servers cannot read
 	sizeWarnings       loglimit.Limiter // about messages that are too large for their receivers
@@ -115,6 +119,7 @@ func New(cfg Config) (*Server, error) {
 		handlers:  tasks.NewGroup(0),
 		poller:    netpoll.New(),
 	}
+	s.oversizedReads = rate.NewLimiter(oversizedRate, oversizedBurst)
 	s.conns = park.New(s.poller)
 	s.browsers.max = cfg.MaxSessionsPerBrowser
 	s.backlog.setMax(cfg.MaxTotalQueueBytes)

@@ -76,6 +76,7 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 	server.ReadTimeout, server.IdleTimeout = s.cfg.ReadTimeout, s.cfg.IdleTimeout
 	server.WriteTimeout = s.cfg.WriteTimeout // per answer, counted from when it is ready
 	server.MaxRequestBodySize = s.maxBody()
+	s.allowOversizedBodies(server)
 	// Hold buffers only while reading or writing (see readAhead in comet/internal/park).
 	server.ReduceMemoryUsage = true
 	return server

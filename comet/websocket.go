@@ -102,7 +102,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, isBurst bool)
 	// A client that is told to try again stays on its socket, too, for as long as it takes.
 	isToldToRetry := len(x.replies) == 1 && x.replies[0].Advice != nil && !isPermanentDenial(&x.replies[0])
 	k.hadSession = k.hadSession || x.session != nil || isToldToRetry
-	k.decoder.Limit = s.frameLimit(x.session)
+	k.setLimit(s.frameLimit(x.session))
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
 		x.session.sendHandshakeReply(k, x.replies[0], x.withHandshake)

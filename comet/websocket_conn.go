@@ -56,6 +56,8 @@ type socket struct {
 
 	// owned by the reader, which is one goroutine at a time
 	decoder        wsframe.Decoder
+	limit          int             // of a message, in bytes; the decoder reads more
+	oversized      *time.Timer     // runs while a message over that limit is read
 	burst          *subscribeBurst // nil unless the latest frames were subscribes
 	resetCheckedAt time.Time       // when the connection was last found not to be reset
 	hadSession     bool            // it has served a session, so what its upgrade says may be out of date
@@ -98,7 +100,7 @@ type socket struct {
 func newSocket(s *Server, conn net.Conn, deflate bool, opener caller) *socket {
 	k := &socket{
 		srv: s, conn: conn, deflate: deflate, caller: opener, lastFrame: time.Now(),
-		decoder: wsframe.Decoder{Limit: s.cfg.MaxMessageSize, Deflate: deflate},
+		decoder: wsframe.Decoder{Limit: s.maxOversized(), Deflate: deflate}, limit: s.cfg.MaxMessageSize,
 	}
 	k.polled, _ = s.poller.Conn(conn)
 	return k

@@ -118,10 +118,14 @@ func (k *socket) handleInput(p []byte, err error) bool {
 	return false
 }
 
-// nextFrame is the decoder's Next, with a panic as an error.
+// nextFrame is the decoder's Next, with a panic as an error. So is more of a message than the socket may hold.
 func (k *socket) nextFrame(p []byte) (got wsframe.Message, rest []byte, err error) {
 	defer panicguard.Recover(&err)
-	return k.decoder.Next(p)
+	got, rest, err = k.decoder.Next(p)
+	if err == nil && k.decoder.Buffered() > k.limit && !k.mayReadOversized() {
+		err = wsframe.ErrTooLarge
+	}
+	return got, rest, err
 }
 
 // takesFrames reports whether input is still parsed as frames.
@@ -235,22 +239,43 @@ func (k *socket) closeRead() {
 // parsing it, where no lock is held; one in handling its messages does not get past Server.handleFrame.
 func (k *socket) receiveText(got wsframe.Message) (fault error) {
 	defer panicguard.Recover(&fault)
-	limit := k.decoder.Limit
-	if !got.Deflated {
-		k.srv.parseFrame(k, got.Payload)
+	err := readText(got, k.limit, func(text []byte) { k.srv.parseFrame(k, text) })
+	if err == nil {
 		return nil
 	}
-	err := wsframe.Inflate(got.Payload, limit, func(payload []byte) {
-		if len(payload) > limit {
-			k.srv.refuseFrame(k, RefusedTooLarge, wsframe.TooLarge, "message too large")
-			return
-		}
-		k.srv.parseFrame(k, payload)
-	})
-	if err != nil {
+	isOversized := errors.Is(err, wsframe.ErrTooLarge)
+	if isOversized && k.receiveOversized(got) {
+		return nil
+	}
+	k.flushBurst()
+	if isOversized {
+		k.closeTooLarge()
+	} else {
 		k.srv.refuseFrame(k, RefusedJSON, wsframe.InvalidPayload, "not decompressible")
 	}
 	return nil
+}
+
+// readText gives the text of a message to use, unless it has more than limit bytes before or after decompression.
+func readText(got wsframe.Message, limit int, use func([]byte)) error {
+	if len(got.Payload) > limit {
+		return wsframe.ErrTooLarge
+	}
+	if !got.Deflated {
+		use(got.Payload)
+		return nil
+	}
+	fits := false
+	err := wsframe.Inflate(got.Payload, limit, func(text []byte) {
+		fits = len(text) <= limit
+		if fits {
+			use(text)
+		}
+	})
+	if err == nil && !fits {
+		return wsframe.ErrTooLarge
+	}
+	return err
 }
 
 // paceHandshake slows down a client that handshakes over and over. Each handshake leaves a session behind

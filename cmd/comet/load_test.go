@@ -68,7 +68,7 @@ func TestLoadFailsWhenClientsAreCut(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		server := lone(t, "--max-message-size", "1KiB")
-		got := finish(t, append(shortLoad, "--size", "2KiB", server.URL)...)
+		got := finish(t, append(shortLoad, "--size", "1MiB", server.URL)...)
 		if got.status != 1 || !strings.Contains(got.stderr.String(), "a publisher failed") {
 			t.Errorf("status %d: %s%s", got.status, got.stdout, got.stderr)
 		}

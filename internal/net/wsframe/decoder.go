@@ -91,6 +91,14 @@ func (d *Decoder) Reset() { d.part = nil }
 // AtMessageBoundary reports whether no frame or message is partially received.
 func (d *Decoder) AtMessageBoundary() bool { return d.part == nil }
 
+// Buffered returns how many bytes of an incomplete message the decoder holds.
+func (d *Decoder) Buffered() int {
+	if d.part == nil {
+		return 0
+	}
+	return len(d.part.payload)
+}
+
 // Missing returns how many bytes the payload of a partially received frame still lacks. It is 0 until the
 // frame's header is complete.
 func (d *Decoder) Missing() int {

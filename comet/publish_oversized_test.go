@@ -1,0 +1,162 @@
+package comet
+
+import (
+	"bytes"
+	"compress/flate"
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+const oversizedReplies = `[{"id":"1","channel":"/a","successful":true},` +
+	`{"id":"2","channel":"/a","successful":false,"error":"413::too_large"},{"id":"3","channel":"/a","successful":true}]`
+
+// batchOfSizes returns publishes whose ids follow their data.
+func batchOfSizes(id string, sizes ...int) string {
+	var all []string
+	for i, size := range sizes {
+		all = append(all, fmt.Sprintf(`{"channel":"/a","data":{"id":"%s"},"clientId":%q,"id":"%d"}`, strings.Repeat("x", size), id, i+1))
+	}
+	return "[" + strings.Join(all, ",") + "]"
+}
+
+func TestOversizedPublishIsRefusedInBayeux(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		core, logged := observer.New(zap.WarnLevel)
+		f := start(t, func(c *Config) {
+			c.MaxMessageSize = 1024
+			c.Log = zap.New(core)
+		})
+		id := f.connected()
+		small := "message=" + url.QueryEscape(batchOfSizes(id, 1, 1100, 1))
+		large := batchOfSizes(id, 1, 900_000, 1)
+		mustHold(t, f.request("POST", "/cometd", large).body, oversizedReplies)
+		mustHold(t, f.request("POST", "/cometd", small, "Content-Type: application/x-www-form-urlencoded").body, oversizedReplies)
+		mustHold(t, f.request("GET", "/cometd?jsonp=f&"+small, "").body, oversizedReplies)
+		mustHold(t, postTo(t.Context(), f.Server, "/cometd", large).Body.String(), oversizedReplies)
+		if got := f.request("POST", "/cometd", batchOfSizes(id, 600, 600)).status; got != 413 {
+			t.Errorf("a batch that can be split got status %d, want 413", got)
+		}
+		if got := f.refusals(RefusedTooLarge); got != 5 {
+			t.Errorf("%v refusals were counted, want 5", got)
+		}
+		if got := strings.Count(fmt.Sprint(logged.All()), "max-message-size"); got != 1 {
+			t.Errorf("%d warnings name the setting, want 1", got)
+		}
+	})
+}
+
+func (c *wsClient) writeFrame(first byte, payload string) {
+	c.NetConn().Write(wsframe.AppendMasked(nil, first, 7, []byte(payload)))
+}
+
+func (c *wsClient) mustCloseAsTooLarge(t *testing.T) {
+	t.Helper()
+	if code := c.closed(); code != int(wsframe.TooLarge) {
+		t.Errorf("the close code is %d, want 1009", code)
+	}
+}
+
+func TestOversizedPublishKeepsItsWebSocket(t *testing.T) {
+	compressed := func(level int) func(*wsClient, string) {
+		return func(c *wsClient, text string) {
+			var out bytes.Buffer
+			w, _ := flate.NewWriter(&out, level)
+			_, _ = w.Write([]byte(text))
+			_ = w.Flush()
+			c.writeFrame(wsframe.Fin|wsframe.Compressed|wsframe.OpText, out.String()[:out.Len()-4])
+		}
+	}
+	for name, send := range map[string]func(*wsClient, string){
+		"whole":             func(c *wsClient, text string) { c.writeFrame(wsframe.Fin|wsframe.OpText, text) },
+		"compressed":        compressed(flate.BestSpeed),
+		"hardly compressed": compressed(flate.NoCompression),
+		"fragmented": func(c *wsClient, text string) {
+			c.writeFrame(wsframe.OpText, text[:100_000])
+			c.writeFrame(wsframe.Fin|wsframe.OpPong, "")
+			c.writeFrame(wsframe.Fin|wsframe.OpContinuation, text[100_000:])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				c := start(t, nil).ws().shake()
+				for range 2 {
+					send(c, batchOfSizes(c.id, 1, 500_000, 1))
+					mustHold(t, c.hear(), oversizedReplies)
+					time.Sleep(oversizedTime + time.Second)
+				}
+				send(c, batchOfSizes(c.id, oversizedBytes))
+				c.mustCloseAsTooLarge(t)
+			})
+		})
+	}
+}
+
+func TestOversizedReadsAreFewAndBrief(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		began := time.Now()
+		var slow []*wsClient
+		for range oversizedBurst + 1 {
+			c := f.ws().shake()
+			c.writeFrame(wsframe.OpText, strings.Repeat(" ", 70_000))
+			slow = append(slow, c)
+			time.Sleep(time.Millisecond)
+		}
+		slow[oversizedBurst].mustCloseAsTooLarge(t)
+		conn, r := f.raw()
+		fmt.Fprint(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 500000\r\n\r\n")
+		status, _ := r.ReadString('\n')
+		mustHold(t, status, " 413 ")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the reads beyond the limit were refused after %v, want at once", took)
+		}
+		id := slow[0].id
+		mustHold(t, f.request("POST", "/cometd", batchOfSizes(id, 60_000)).body, `"successful":true`)
+
+		// The slow client loses its socket, but not its session.
+		slow[0].mustCloseAsTooLarge(t)
+		mustHold(t, f.request("POST", "/cometd", batchOfSizes(id, 1, 500_000, 1)).body, oversizedReplies)
+	})
+}
+
+func FuzzParseOversized(f *testing.F) {
+	const limit = 128
+	f.Add([]byte(batchOfSizes("a", 1, limit)))
+	f.Add([]byte(batchOfSizes(strings.Repeat("a", limit), 1)))
+	f.Add([]byte(`{"#":1e99,"error":"413::too_large"}`))
+	f.Add(bytes.Repeat([]byte("["), 1000))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		got, ok := parseOversized([][]byte{text}, limit)
+		if !ok {
+			return
+		}
+		sent, err := bayeux.Parse(text)
+		if err != nil || len(got) != len(sent) {
+			t.Fatalf("got %d messages, want %d and error %v", len(got), len(sent), err)
+		}
+		kept := 0
+		for i, want := range sent {
+			if isOversizedStub(&got[i]) && len(want.Raw)+2 > limit {
+				want = oversizedStub(&want)
+				kept += len(want.ID) + len(want.Channel) + len(want.ClientID)
+			}
+			kept += len(want.Raw)
+			if got[i] != want || kept > limit {
+				t.Fatalf("got %+v after %d bytes, want %+v within %d", got[i], kept, want, limit)
+			}
+		}
+	})
+}
