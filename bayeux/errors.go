@@ -52,7 +52,7 @@ const (
 	// ErrorCometLost: the comet failed after the message was sent to it. It may have processed the message, so the
 	// message was not sent again.
 	ErrorCometLost Error = "502::comet_lost"
-	// ErrorTooMany: the client has exceeded a rate limit of the balancer, and should try again later.
+	// ErrorTooMany: the client has exceeded a rate limit of the balancer, and should try again later. See also [ExtDelayed].
 	ErrorTooMany Error = "429::too_many_requests"
 	// ErrorNoComet: no comet is available. The client should try again later.
 	ErrorNoComet Error = "503::no_comet"

@@ -2,6 +2,9 @@ package bayeux
 
 // Ext keys that Halley's comets use on their links. Other servers ignore them.
 const (
+	// ExtDelayed comes with [ErrorTooMany] in the reply to a subscribe whose turn has not come in time. The client should
+	// repeat the subscribe in the same session.
+	ExtDelayed = "halley.delayed"
 	// ExtMaxMessageSize is sent with a handshake. It is the size in bytes of the largest message that
 	// the client accepts. Larger ones are not sent to it.
 	ExtMaxMessageSize = "halley.maxMessageSize"

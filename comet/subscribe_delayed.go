@@ -35,9 +35,10 @@ type delayedSubscribe struct {
 }
 
 // delaySubscribe takes over a subscribe that has missed its turn, and returns the error for its reply, if any.
-func (x *exchange) delaySubscribe(in *bayeux.Message, name string) bayeux.Error {
+func (x *exchange) delaySubscribe(in *bayeux.Message, name string, reply *bayeux.Reply) bayeux.Error {
 	// A client that resumes repeats its subscribes, and relies on the position in a successful reply.
 	if resumes := in.ExtField(resume.Ext) != ""; resumes || x.changes == nil {
+		reply.SetExt(bayeux.ExtDelayed, "true")
 		return bayeux.ErrorTooMany
 	}
 	p := x.changes.of

@@ -149,7 +149,7 @@ func (c *Client) ClientID() string {
 // same channels have been answered, and one whose ctx has ended after it was sent still takes effect.
 //
 // After an error other than [ErrNoSession] and [ErrBusy], it is unknown what the server has done.
-// Nothing is ever sent twice.
+// Nothing is ever sent twice, except a subscribe of [Config.Durable] whose reply has [bayeux.ExtDelayed].
 func (c *Client) Batch(ctx context.Context, reqs []Request) ([]Reply, error) {
 	if len(reqs) == 0 {
 		return nil, nil
@@ -178,6 +178,9 @@ func (c *Client) runBatch(ctx context.Context, s *session, reqs []Request) ([]Re
 		return nil, err
 	}
 	replies, err := c.sendBatch(ctx, s, reqs)
+	if err == nil && s.requests != nil {
+		replies, err = c.repeatDelayed(ctx, s, reqs, replies)
+	}
 	c.positions.noteOutcome(s.requests, reqs, replies, err)
 	return replies, err
 }

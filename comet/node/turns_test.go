@@ -10,6 +10,8 @@ import (
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -163,6 +165,45 @@ func TestResumingClientRepeatsADelayedSubscribe(t *testing.T) {
 		a.pollFor(ann, time.Minute)
 		a.countsSubscriptions(ann, 32)
 	})
+}
+
+func TestGoClientKeepsItsSessionAtTheLimits(t *testing.T) {
+	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
+		for _, durable := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%v durable %v", transport, durable), func(t *testing.T) {
+				t.Parallel()
+				testenv.Run(t, func(t *testing.T) {
+					a := newSlowApplication(t, time.Second)
+					cfg := client.DefaultConfig("http://" + a.host + "/cometd")
+					cfg.Dial = a.browser.DialContext
+					cfg.Transports = []client.Transport{transport}
+					cfg.Durable = durable
+					c, err := client.New(cfg)
+					if err != nil {
+						t.Fatal(err)
+					}
+					ended := make(chan error)
+					go func() { ended <- c.Run(t.Context()) }()
+					t.Cleanup(func() { <-ended })
+					time.Sleep(time.Second)
+					first := visit(c.ClientID())
+					var rooms []string
+					for i := range 200 {
+						rooms = append(rooms, fmt.Sprint("/rooms/", i))
+					}
+					if err := c.Subscribe(t.Context(), rooms...); err != nil {
+						t.Errorf("the subscribe failed with %v, want success", err)
+					}
+					err = c.Publish(t.Context(), rooms[0], bayeux.String(strings.Repeat("x", 200_000)))
+					if !strings.Contains(fmt.Sprint(err), "413::too_large") {
+						t.Errorf("the publish returned %v, want 413::too_large", err)
+					}
+					time.Sleep(time.Minute)
+					a.countsSubscriptions(first, len(rooms))
+				})
+			})
+		}
+	}
 }
 
 func TestDelayedSubscribesAreBoundedAndEndWithTheirSession(t *testing.T) {
