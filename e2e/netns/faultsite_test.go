@@ -103,8 +103,12 @@ func (r *faultRun) proxyCommand(proxy, healthPage string) []string {
 	for _, s := range r.servers {
 		addrs = append(addrs, s.addr)
 	}
-	if proxy == "halley" {
-		command := []string{proc.Program(r, "balancer"), "--listen", proxyAddr, "--comets", "http://" + strings.Join(addrs, ",http://")}
+	if proxy != "haproxy" {
+		program := proc.Program(r, "balancer")
+		if proxy == "other" {
+			program = os.Getenv("BALANCER")
+		}
+		command := []string{program, "--listen", proxyAddr, "--comets", "http://" + strings.Join(addrs, ",http://")}
 		if healthPage != "" {
 			command = append(command, "--check", "http", "--check-path", healthPage)
 		}

@@ -75,6 +75,9 @@ func TestFaultTable(t *testing.T) {
 		}
 		proxies = append(proxies, "haproxy")
 	}
+	if os.Getenv("BALANCER") != "" {
+		proxies = append(proxies, "other")
+	}
 	site := newFaultSite(t)
 	results := map[[2]string][]*chaos.Report{}
 	for round := range rounds {
