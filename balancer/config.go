@@ -148,8 +148,8 @@ type Config struct {
 
 	// HandshakeRate limits the handshakes per second for each comet that accepts new sessions, counting both those over
 	// HTTP and WebSocket upgrades. Those beyond the total wait for up to [Admission.HandshakeWait]. Default 0: the limit is
-	// 500, and when a comet dies, as many more are admitted as it had clients; and no comet gets more handshakes at once
-	// than it can take.
+	// 500, and counts a WebSocket's handshake instead of its upgrade; when a comet dies, as many more are admitted as it had
+	// clients; and no comet gets more handshakes or upgrades at once than it can take.
 	HandshakeRate int
 
 	// DrainTime is how long it may take to move the clients of a draining comet to others. Keep it

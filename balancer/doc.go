@@ -118,9 +118,11 @@
 //
 // # Limits
 //
-// The rate of new sessions is limited (admission, balancer/internal/ratelimit). Handshake messages and WebSocket
-// upgrades both count as new sessions. Each then needs a place among the handshakes in progress at its comet
-// (admission_place.go, balancer/internal/concurrency). connLimiter counts connections. Each connection has a slot, which moves with the
+// The rate of new sessions is limited (admission, balancer/internal/ratelimit). Each handshake and upgrade then needs a place
+// among those in progress at its comet (admission_place.go, balancer/internal/concurrency). A handshake on a WebSocket waits
+// for both in its tunnel (admission_socket.go).
+//
+// connLimiter counts connections. Each connection has a slot, which moves with the
 // connection from the server to the fast path to a tunnel, and is released by its last holder.
 //
 // # Fast path
@@ -170,7 +172,7 @@
 // Whatever is on the fast path belongs to the goroutine of its event loop, and needs no lock for a request. The locks are
 //
 //	permit.Limiter.mu             the queue for a comet; not taken while the queue is empty
-//	concurrency.Limiter.mu        the handshakes in progress at one comet, and their queue
+//	concurrency.Limiter.mu        the handshakes or upgrades in progress at one comet, and their queue
 //	upstream.Pool.mu              the connections to one comet
 //	upload.mu                     the deadlines of one upload
 //	sticktable.Table.mu           the learned sessions

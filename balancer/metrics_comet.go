@@ -187,7 +187,7 @@ var (
 	cometQueueDesc = prometheus.NewDesc("halley_balancer_comet_queue",
 		"Requests queued for a server that has reached a limit.", []string{"comet"}, nil)
 	handshakeLimitDesc = prometheus.NewDesc("halley_balancer_comet_handshake_limit",
-		"Handshakes that may be in progress at a server. The balancer adapts it to their latency and errors.", []string{"comet"}, nil)
+		"Handshakes that may be in progress at a server. The balancer adapts it to how many the server answers.", []string{"comet"}, nil)
 )
 
 func (cometGauges) Describe(ch chan<- *prometheus.Desc) {

@@ -59,8 +59,8 @@ func (s *settings) checkTLS(r *cli.Report) {
 // declareAdmission binds the limits for new sessions and for clients.
 func declareAdmission(s *cli.Settings, b *balancer.Config) {
 	s.Int(&b.HandshakeRate, "handshake-rate", "PER SECOND", "How many handshakes and WebSocket upgrades to admit per second for "+
-		"each server that accepts new sessions. The rest wait for their turn. With 0, the limit is 500, but the clients of a "+
-		"server that has died return as fast as the other servers can take them, and a slow server gets fewer.")
+		"each server that accepts new sessions. The rest wait for their turn. With 0, the limit is 500 handshakes on any transport, but the clients of a "+
+		"server that has died return as fast as the other servers can take them, and a busy server gets fewer.")
 	a := &b.Admission
 	s.Duration(&a.HandshakeBurst, "handshake-burst", "Burst size for --handshake-rate, as a duration: 1s admits one second's worth of handshakes at once after a pause.")
 	s.Duration(&a.HandshakeWait, "handshake-wait", "How long a handshake or upgrade waits for its turn before it is refused. A random time between --retry-min and --retry-max is added. The total is at most 8 s, or 4 s for an upgrade.")
