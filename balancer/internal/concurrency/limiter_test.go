@@ -318,3 +318,37 @@ func TestEstimateFollowsThePaceOfAPool(t *testing.T) {
 		storm(l, 600, newServer(4, 200*time.Millisecond).serve)
 	})
 }
+
+// More places would only take memory, and delay the next steps of the clients that are in.
+func TestQuickServerThatIsBusyKeepsASmallWindow(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		s := newServer(1, time.Millisecond)
+		storm(l, 1, s.serve)
+		time.Sleep(time.Minute)
+		storm(l, 1500, s.serve)
+		if got := l.Status().Limit; got > 3*basePlaces {
+			t.Errorf("the limit is %d, want at most %d", got, 3*basePlaces)
+		}
+	})
+}
+
+func TestWindowFollowsLoginsThatSlowDownGradually(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		var all sync.WaitGroup
+		waits := make([]time.Duration, 2000)
+		for i := range waits {
+			time.Sleep(20 * time.Millisecond)
+			all.Go(func() {
+				began := time.Now()
+				p := await(l.Reserve(1))
+				waits[i] = time.Since(began)
+				time.Sleep(min(time.Duration(i)*4*time.Millisecond, 4*time.Second))
+				p.End(Accepted)
+			})
+		}
+		all.Wait()
+		if longest := slices.Max(waits); longest > 2*time.Second {
+			t.Errorf("with 50 logins a second, one has waited for %v", longest)
+		}
+	})
+}

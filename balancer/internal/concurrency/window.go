@@ -14,15 +14,17 @@ const (
 	maxCredit = 2
 	// headroom limits the credit to this multiple of the requests in progress. A quick server has no use for seconds of work.
 	headroom = 4
+	// jitter is the latency beyond the login time that earns no credit. Busy processors cause it, and more places would add to it.
+	jitter = 100 * time.Millisecond
 
 	// A server is silent if it has accepted nobody for silenceTime. Its window then opens at a rate, up to a limit.
 	silenceTime      = 700 * time.Millisecond
 	openingPerSecond = 100
 	maxOpening       = 128
 
-	// The login time follows slower replies by a second in every driftSeconds, up to maxDriftedLogin. It is slow to follow,
-	// because a queue makes replies slower too.
-	driftSeconds    = 5
+	// The login time follows slower replies only gradually, because a queue makes replies slower too. In a second of work, it
+	// grows by its own length or by maxDrift, whichever is less, up to maxDriftedLogin.
+	maxDrift        = 200 * time.Millisecond
 	maxDriftedLogin = 3 * time.Second
 
 	// A reply is late if it takes minLateReply, and a second more than the login time. After backlogStreak of those in a row,
@@ -85,14 +87,15 @@ func (w *window) openIfSilent(oldest time.Time) {
 
 // addCredit is called for each request that the server has answered or overtaken.
 func (w *window) addCredit(sent time.Time) {
-	w.credit += min(headroom*w.now.Sub(sent).Seconds()/w.creditSeconds(), maxCredit)
+	latency := w.now.Sub(sent)
+	needed := max(min(latency, w.loginTime), latency-jitter)
+	w.credit += min(headroom*needed.Seconds()/w.creditSeconds(), maxCredit)
 }
 
 // noteAccepted learns from an accepted request that no other has overtaken.
 func (w *window) noteAccepted(sent, oldest time.Time) {
 	latency := w.now.Sub(sent)
-	drifted := min(w.loginTime+w.now.Sub(w.acceptedAt)/driftSeconds, maxDriftedLogin)
-	w.loginTime = min(latency, max(w.loginTime, drifted, w.silence(oldest)))
+	w.loginTime = min(latency, w.longestLoginTime(oldest))
 
 	isLate := latency > max(minLateReply, w.loginTime+time.Second)
 	isInOrder := sent.Sub(oldest) <= time.Second
@@ -105,4 +108,15 @@ func (w *window) noteAccepted(sent, oldest time.Time) {
 		w.lateStreak = 0
 	}
 	w.acceptedAt = w.now
+}
+
+// longestLoginTime returns how far the estimate may have risen since the last accepted request. A silence is no sign of a
+// queue, from which replies would keep coming, so the estimate follows it at once.
+func (w *window) longestLoginTime(oldest time.Time) time.Duration {
+	silence := w.silence(oldest)
+	if silence > silenceTime || w.acceptedAt.IsZero() {
+		return max(w.loginTime, silence)
+	}
+	drift := float64(min(w.loginTime+time.Millisecond, maxDrift)) * silence.Seconds()
+	return max(w.loginTime, min(w.loginTime+time.Duration(drift), maxDriftedLogin))
 }
