@@ -110,13 +110,17 @@ func (m *Message) withParams(params map[string]string) *Message {
 	return &copied
 }
 
-// cloneMessage returns a copy whose texts are no part of the request's body.
+// cloneMessage returns a copy whose texts are no part of the request's body. It keeps what an extension has assigned to the
+// fields, which Raw does not show.
 func cloneMessage(m *bayeux.Message) bayeux.Message {
-	parsed, err := bayeux.Parse([]byte(m.Raw))
-	if err != nil || len(parsed) != 1 {
-		return *m // An extension has damaged the text.
+	c := *m
+	for _, text := range []*string{&c.Channel, &c.ID, &c.ClientID, &c.ConnectionType, &c.Error} {
+		*text = strings.Clone(*text)
 	}
-	return parsed[0]
+	for _, text := range []*bayeux.RawJSON{&c.Data, &c.Ext, &c.Advice, &c.Subscription, &c.SupportedConnectionTypes, &c.Raw} {
+		*text = bayeux.RawJSON(strings.Clone(string(*text)))
+	}
+	return c
 }
 
 // messageFor wraps m for callbacks. The wrapper is created on first use and shared by all of them.

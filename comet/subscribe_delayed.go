@@ -61,7 +61,7 @@ func (x *exchange) delaySubscribe(in *bayeux.Message, name string, reply *bayeux
 	}
 	if x.detached == nil || x.detached.Raw != in.Raw {
 		x.detached = x.messageFor(in).detach()
-		d.bytes += len(in.Raw)
+		d.bytes += 2 * len(in.Raw) // The copy has the fields as well as the whole text.
 	}
 	name = strings.Clone(name)
 	d.bytes += len(name) + delayedOverhead
