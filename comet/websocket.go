@@ -62,8 +62,7 @@ func (s *Server) parseFrame(k *socket, text []byte) {
 // handleFrame handles the messages of one frame. The socket is bound to the first message's session, even if
 // it served another before: a clientId may be used on any socket. (CometD keeps a socket with its
 // first session, and answers 402 to others while that session lives.)
-// With isBurst, the messages are those of several frames of k.burst, and each gets its reply in a frame of its own.
-func (s *Server) handleFrame(messages []bayeux.Message, k *socket, isBurst bool) {
+func (s *Server) handleFrame(messages []bayeux.Message, k *socket, options frameOptions) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			s.log.Error("panic in a WebSocket", zap.Any("panic", fault), zap.Stack("stack"))
@@ -83,9 +82,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, isBurst bool)
 	} else if k.request != nil {
 		x.remote = k.request.remote // as middleware has set it
 	}
-	if isBurst {
-		x.arrived = k.burst.began
-	}
+	x.arrived = options.arrived
 	defer x.leaveSession()
 	if !x.admitFrame(messages) {
 		return
@@ -106,7 +103,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, isBurst bool)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
 		x.session.sendHandshakeReply(k, x.replies[0], x.withHandshake)
-	case isBurst:
+	case options.isGathered:
 		for _, reply := range x.replies {
 			k.queueReplies(reply)
 		}

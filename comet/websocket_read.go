@@ -110,7 +110,7 @@ func (k *socket) handleInput(p []byte, err error) bool {
 			k.waitWhileReaderPaused() // compressed, one read holds a hundred full messages
 		}
 	}
-	k.flushBurst()
+	k.pauseBurst()
 	if err == nil || errors.Is(err, netpoll.ErrAgain) {
 		return k.continueReading()
 	}
