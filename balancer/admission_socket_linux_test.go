@@ -1,34 +1,24 @@
 package balancer
 
 import (
+	"bytes"
+	"io"
+	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-const socketHandshake = `[{"id":"1","channel":"/meta/handshake"}]`
-
-// occupy takes more places than the limiter has, until free is called or their deadline has passed.
-func occupy(t *testing.T, l *concurrency.Limiter) (free func()) {
-	testenv.NeedRealTime(t)
-	var places []*concurrency.Place
-	for address := range uint64(1000) {
-		places = append(places, l.Enter(address))
-	}
-	free = sync.OnceFunc(func() {
-		for _, p := range places {
-			p.End(concurrency.Unknown)
-		}
-	})
-	t.Cleanup(free)
-	return free
-}
+const (
+	socketHandshake      = `[{"id":"1","channel":"/meta/handshake"}]`
+	socketHandshakeReply = `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"s"}]`
+)
 
 // busySite has a WebSocket at a comet without a place for handshakes, and a second comet.
 type busySite struct {
@@ -41,6 +31,7 @@ type busySite struct {
 func newBusySite(t *testing.T, cfg Config, headers ...string) *busySite {
 	t.Parallel()
 	needsFastPath(t)
+	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
 	s := &busySite{busy: newBayeuxComet(t, "busy"), other: newBayeuxComet(t, "other")}
 	s.testBalancer = runBalancer(t, cfg, gossipOf(s.busy, s.other))
 	s.free = occupy(t, &backendOf(s.comet(s.busy)).handshakes)
@@ -174,4 +165,166 @@ func TestEachHandshakeOnAWebSocketTakesOneTurn(t *testing.T) {
 	if taken := 10 - s.admission.returning; taken != 3 {
 		t.Errorf("a repeated upgrade and three handshakes took %d turns, want 3", taken)
 	}
+}
+
+func TestFollowedHandshakeHoldsAPlaceUntilItsReply(t *testing.T) {
+	t.Parallel()
+	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
+	for name, send := range map[string]func(*scriptedSocket){
+		"first": func(s *scriptedSocket) { s.sendToComet(socketHandshake) },
+		"with a repeated upgrade": func(s *scriptedSocket) {
+			s.killComet()
+			s.handshakeAtNext()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := scriptSocket(t, quickConfig(), "")
+			send(s)
+			s.sendFromComet(`[{"id":"9","channel":"/a","data":1}]`)
+			s.expectFrame("9")
+			s.expectHandshakePlaces("before the reply", 1)
+			s.sendFromComet(socketHandshakeReply)
+			s.expectFrame("1")
+			s.expectHandshakePlaces("after the reply", 0)
+		})
+	}
+}
+
+// scriptWaitingHandshake opens a WebSocket that is followed, and whose handshake waits until free is called.
+func scriptWaitingHandshake(t *testing.T) (s *scriptedSocket, free func()) {
+	t.Parallel()
+	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
+	s = scriptSocket(t, crowdConfig(), "")
+	free = occupy(t, &backendOf(s.testBalancer.comet(s.first)).handshakes)
+	s.client.Write(clientFrame(socketHandshake))
+	s.until("the handshake waits", func() bool { return s.admission.waiting.Load() == 1 })
+	return s, free
+}
+
+// The event loop reads both into the same buffer.
+func TestMessageOfTheCometLeavesAWaitingHandshakeIntact(t *testing.T) {
+	s, free := scriptWaitingHandshake(t)
+	s.sendFromComet(`[{"id":"9","channel":"/a","data":1}]`)
+	s.expectFrame("9")
+	free()
+	s.expectBytes(s.comet, clientFrame(socketHandshake))
+}
+
+func TestCometGetsNothingFromBehindAnAbandonedHandshake(t *testing.T) {
+	s, _ := scriptWaitingHandshake(t)
+	behind := clientFrame(publishBody("2", "s"))
+	s.client.Write(behind)
+	s.client.Close()
+	s.comet.SetReadDeadline(time.Now().Add(time.Minute))
+	if got, _ := io.ReadAll(s.comet); bytes.Contains(got, behind) {
+		t.Errorf("the comet got %q, want no message", got)
+	}
+}
+
+func TestCometGetsACloseFrameInPlaceOfARefusedHandshake(t *testing.T) {
+	t.Parallel()
+	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
+	cfg := crowdConfig()
+	cfg.HandshakeWait = 50 * time.Millisecond
+	s := scriptSocket(t, cfg, "")
+	occupy(t, &backendOf(s.testBalancer.comet(s.first)).handshakes)
+	s.client.Write(clientFrame(socketHandshake))
+	s.comet.SetReadDeadline(time.Now().Add(time.Minute))
+	got, _ := io.ReadAll(s.comet)
+	d := wsframe.Decoder{Limit: wsframe.MaxControl}
+	if m, rest, _ := d.Next(got); m.Op != wsframe.OpClose || len(rest) > 0 {
+		t.Errorf("the comet got %q, want only a close frame", got)
+	}
+}
+
+func TestWaitingBatchIsRefusedInADrain(t *testing.T) {
+	s := newBusySite(t, crowdConfig())
+	s.sendAndAwaitQueue(`[{"id":"1","channel":"/meta/handshake"},{"id":"2","channel":"/a"}]`)
+	s.drain(s.busy)
+	if _, text, err := s.conn.ReadMessage(); strings.Count(string(text), "429::too_many_requests") != 2 {
+		t.Errorf("got %s with error %v, want 429 for both messages", text, err)
+	}
+}
+
+func (r *testBalancer) expectHandshakePlaces(when string, want int) {
+	r.t.Helper()
+	got := 0
+	for _, c := range r.fleet.Snapshot().Comets {
+		got += backendOf(c).handshakes.Status().Held
+	}
+	if got != want {
+		r.t.Errorf("%s, handshakes hold %d places, want %d", when, got, want)
+	}
+}
+
+// heldSocket is a WebSocket that is not followed. Its client was expected back, and has sent a handshake together with the
+// upgrade. That has waited for a place for a second.
+type heldSocket struct {
+	scriptedSocket
+	limiter *concurrency.Limiter
+	free    func()
+}
+
+func withHeldSocket(t *testing.T, test func(*testing.T, *heldSocket)) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := new(heldSocket)
+		s.upgrades = make(chan net.Conn, 1)
+		s.first = newFakeComet(t, "a", rawSocket(s.upgrades))
+		s.testBalancer = startWithComets(t, crowdConfig(), s.first)
+		s.limiter = &backendOf(s.testBalancer.comet(s.first)).handshakes
+		s.free = occupy(t, s.limiter)
+		s.admission.expectReturns(1)
+		s.client, s.received, _ = s.rawUpgrade("/cometd", "", string(clientFrame(socketHandshake)))
+		s.nextComet()
+		time.Sleep(time.Second)
+		if n := s.limiter.Status().Waiting; n != 1 {
+			t.Fatalf("%d handshakes wait, want 1", n)
+		}
+		test(t, s)
+	})
+}
+
+func TestUnfollowedHandshakeHoldsAFreedPlaceUntilItsReply(t *testing.T) {
+	withHeldSocket(t, func(t *testing.T, s *heldSocket) {
+		freed := time.Now()
+		s.free()
+		s.expectBytes(s.comet, clientFrame(socketHandshake))
+		if took := time.Since(freed); took > 0 {
+			t.Errorf("the handshake passed after %v, want at once", took)
+		}
+		s.expectHandshakePlaces("before the reply", 1)
+		s.sendFromComet(socketHandshakeReply)
+		s.expectFrame("1")
+		s.expectHandshakePlaces("after the reply", 0)
+		if n := s.scrape("tunnel_messages_total"); n != 2 {
+			t.Errorf("%v messages were counted, want 2", n)
+		}
+	})
+}
+
+func TestDismissedHandshakeThatCannotMoveIsRefusedAndExpectedAgain(t *testing.T) {
+	withHeldSocket(t, func(t *testing.T, s *heldSocket) {
+		dismissed := time.Now()
+		s.limiter.Dismiss()
+		s.expectFrame("1 429::too_many_requests")
+		s.expectFrame("close 1013")
+		if took := time.Since(dismissed); took > 0 {
+			t.Errorf("the refusal came after %v, want at once", took)
+		}
+		if !s.admission.expectsReturn(s.conf()) {
+			t.Error("the client has used up its turn, want it to be expected again")
+		}
+	})
+}
+
+func TestRefusalIsNotWrittenIntoAMessageOfTheComet(t *testing.T) {
+	withHeldSocket(t, func(t *testing.T, s *heldSocket) {
+		begun := wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))[:10]
+		s.comet.Write(begun)
+		if got, _ := io.ReadAll(s.received); !bytes.Equal(got, begun) {
+			t.Errorf("the client got %q, want %q", got, begun)
+		}
+	})
 }

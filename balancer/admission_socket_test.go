@@ -6,8 +6,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
+
+// occupy takes more places than the limiter has, until free is called or their deadline has passed.
+func occupy(t *testing.T, l *concurrency.Limiter) (free func()) {
+	var places []*concurrency.Place
+	for address := range uint64(1000) {
+		places = append(places, l.Enter(address))
+	}
+	free = sync.OnceFunc(func() {
+		for _, p := range places {
+			p.End(concurrency.Unknown)
+		}
+	})
+	t.Cleanup(free)
+	return free
+}
 
 func TestRatesForWebSockets(t *testing.T) {
 	const clients = 400
@@ -80,6 +96,40 @@ func TestHangingUpgradesAreBoundedAndDelayNobodyWithACookie(t *testing.T) {
 		err := echoes(b.dial("/cometd", b.cookieOf(server)), connectBody("1", "s"))
 		if took := time.Since(began); err != nil || took > 0 {
 			t.Errorf("a session continued after %v: %v", took, err)
+		}
+	})
+}
+
+// The client's patience does not begin anew at the next comet.
+func TestHandshakeTakesItsWaitingTimeToTheNextComet(t *testing.T) {
+	t.Parallel()
+	arrived := time.Now().Add(-time.Minute)
+	wait := &socketWait{waitState: waitState{arrived: arrived}}
+	s := &webSocket{owner: &tunnelOwner{wait: wait}, state: socketRelaying, savedHandshake: "frames"}
+	s.apply(socketLosesSession)
+	if got := s.repeatUpgrade(nil).resumed.arrived; !got.Equal(arrived) {
+		t.Errorf("the repeated upgrade waits since %v, want %v", got, arrived)
+	}
+	now := time.Now()
+	if got := s.repeatUpgrade(nil).resumed.arrived; got.Before(now) {
+		t.Errorf("a later upgrade waits since %v, want at least %v", got, now)
+	}
+}
+
+func TestWaitingUpgradesLeaveADrainingComet(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		busy := newFakeComet(t, "busy", echoSocket)
+		b := startWithComets(t, crowdConfig(), busy, newFakeComet(t, "other", echoSocket))
+		at := backendOf(b.comet(busy))
+		occupy(t, &at.upgrades)
+		occupy(t, &at.cookieUpgrades)
+		plain := at.upgrades.Reserve(1)
+		withCookie := at.cookieUpgrades.Reserve(1)
+		b.drain(busy)
+		time.Sleep(2 * time.Second)
+		if !plain.HasEnded() || !withCookie.HasEnded() {
+			t.Errorf("dismissed without a cookie: %t, with one: %t, want both", plain.HasEnded(), withCookie.HasEnded())
 		}
 	})
 }

@@ -352,3 +352,123 @@ func TestWindowFollowsLoginsThatSlowDownGradually(t *testing.T) {
 		}
 	})
 }
+
+func TestAddressesThatHoldPlacesTakeTurns(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		defer hang(l, basePlaces-1)()
+		previous := l.Reserve(100)
+		older := []*Place{l.Reserve(0), l.Reserve(1)}
+		newer := []*Place{l.Reserve(0), l.Reserve(1)}
+		for i, p := range slices.Concat(newer, older) {
+			previous.End(Unknown)
+			if p.IsWaiting() {
+				t.Errorf("turn %d has gone to another waiter", i)
+			}
+			previous = p
+		}
+		previous.End(Unknown)
+	})
+}
+
+func TestAddressWithItsShareBlocksNobodyBehindIt(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		for range basePlaces {
+			l.Reserve(1)
+		}
+		expectHeld(t, l, "with one address", basePlaces-2)
+		l.Reserve(2)
+		l.Reserve(2)
+		expectHeld(t, l, "with two addresses", basePlaces)
+		l.Enter(2)
+		expectHeld(t, l, "with a request that was admitted elsewhere", basePlaces+1)
+	})
+}
+
+func TestClientsThatGiveUpAddNoPlaces(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		giveUp := hang(l, basePlaces)
+		time.Sleep(time.Second)
+		giveUp()
+		if got := l.Status().Limit; got != basePlaces {
+			t.Errorf("the limit is %d, want %d", got, basePlaces)
+		}
+	})
+}
+
+func TestEstimateFromSingleLogins(t *testing.T) {
+	t.Parallel()
+	for want, latencies := range map[float64][]time.Duration{8: nil, 8000: {0}, 16: {time.Second / 2}, 4: {time.Second, 5 * time.Second}} {
+		var p pace
+		for _, latency := range latencies {
+			p.add(latency, 1)
+		}
+		if got := p.perSecond(); got != want {
+			t.Errorf("after logins of %v, the estimate is %v a second, want %v", latencies, got, want)
+		}
+	}
+}
+
+// windowAfter returns the window of a server that has accepted a first request, and then n more in order, two a second.
+func windowAfter(first, later time.Duration, n int) *window {
+	w := &window{now: time.Unix(0, 0)}
+	latency := first
+	for range n + 1 {
+		w.advance(w.now.Add(time.Second / 2))
+		sent := w.now.Add(-latency)
+		w.noteAccepted(sent, sent)
+		latency = later
+	}
+	return w
+}
+
+func TestWhichRepliesAnnounceABacklog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		window *window
+		want   bool
+	}{
+		"late ones":              {windowAfter(time.Second, 5*time.Second, backlogStreak), true},
+		"too few":                {windowAfter(time.Second, 5*time.Second, backlogStreak-1), false},
+		"slower, but in time":    {windowAfter(time.Millisecond, minLateReply, backlogStreak), false},
+		"as slow as ever":        {windowAfter(5*time.Second, 5*time.Second, backlogStreak), false},
+		"late for over a minute": {windowAfter(time.Second, 5*time.Second, 130), false},
+	} {
+		w := c.window
+		if w.isInBacklog() {
+			t.Errorf("%s: got a backlog while replies keep coming, want none", name)
+		}
+		w.advance(w.now.Add(time.Second))
+		if got := w.isInBacklog(); got != c.want {
+			t.Errorf("%s: a silence is a backlog: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestLoginTimeFallsAtOnceAndRisesSlowlyInAQueue(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		window *window
+		want   time.Duration
+	}{
+		"the first login":   {windowAfter(time.Second/2, 0, 0), time.Second / 2},
+		"a quicker login":   {windowAfter(5*time.Second, time.Second, 1), time.Second},
+		"a second of queue": {windowAfter(time.Second, 5*time.Second, 2), time.Second + maxDrift},
+		"a minute of queue": {windowAfter(time.Second, 5*time.Second, 120), maxDriftedLogin},
+	} {
+		if got := c.window.loginTime; got != c.want {
+			t.Errorf("after %s, the login time is %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestLoginTimeRisesAtOnceAfterASilence(t *testing.T) {
+	t.Parallel()
+	const want = 5 * time.Second
+	w := windowAfter(time.Millisecond, 0, 0)
+	sent := w.now
+	w.advance(sent.Add(want))
+	w.noteAccepted(sent, sent)
+	if w.loginTime != want {
+		t.Errorf("the login time is %v, want %v", w.loginTime, want)
+	}
+}

@@ -247,6 +247,52 @@ func FuzzDialogue(f *testing.F) {
 	})
 }
 
+func TestPeekReadsTheFirstMessage(t *testing.T) {
+	t.Parallel()
+	ping := wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpPing, 1, nil)
+	begun := wsframe.AppendMasked(nil, wsframe.OpText, 1, []byte(connect[:9]))
+	rest := wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpContinuation, 1, []byte(connect[9:]))
+	want, _ := bayeux.Parse([]byte(connect))
+	for name, c := range map[string]struct {
+		sent []byte
+		want []bayeux.Message
+	}{
+		"one of two":    {slices.Concat(says(connect), says(publish)), want},
+		"compressed":    {deflated(connect), want},
+		"around a ping": {slices.Concat(begun, ping, rest), want},
+		"incomplete":    {sent: begun},
+		"not Bayeux":    {sent: slices.Concat(says("hello"), says(connect))},
+	} {
+		if got := wssession.Peek(c.sent); !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// The bytes go on to the comet, and the messages must outlast the buffers that they were read from.
+func FuzzPeek(f *testing.F) {
+	f.Add(says(connect))
+	f.Add(says(connect)[:9])
+	f.Add(slices.Concat(deflated(publish), says(connect)))
+	f.Add(wsframe.MaskedClose(wsframe.Normal))
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		p := bytes.Clone(sent)
+		messages := wssession.Peek(p)
+		if !bytes.Equal(p, sent) {
+			t.Fatalf("the bytes have become %q, want %q", p, sent)
+		}
+		want := fmt.Sprint(messages)
+		clear(p)
+		wssession.Peek(deflated(subscribe))
+		if got := fmt.Sprint(messages); got != want {
+			t.Fatalf("the messages have become %s, want %s", got, want)
+		}
+		if got := fmt.Sprint(wssession.Peek(slices.Concat(sent, says(goodbye)))); messages != nil && got != want {
+			t.Fatalf("with another message behind them, got %s, want %s", got, want)
+		}
+	})
+}
+
 func BenchmarkSaid(b *testing.B) {
 	d, _ := wssession.New(wsframe.Negotiated{})
 	frame, answer := says(`[{"id":"4","channel":"/chat/demo","clientId":"AwAG0K1ZWVmgM6ot2plHErDHLVRAwT","data":{"user":"me","text":"hello, how are you?"}}]`), hears(reply("4", "/chat/demo"))
