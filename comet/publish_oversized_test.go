@@ -132,6 +132,48 @@ func TestOversizedReadsAreFewAndBrief(t *testing.T) {
 	})
 }
 
+func TestOnlyAClientsPublishInAShortBatchBecomesAStub(t *testing.T) {
+	t.Parallel()
+	const limit = 100_000
+	large := batchOfSizes("a", limit)
+	behind := func(n int) string { return "[" + strings.Repeat(`{"channel":"/a"},`, n) + large[1:] }
+	for name, c := range map[string]struct {
+		text string
+		want bool
+	}{
+		"the longest batch": {behind(oversizedMessages - 1), true},
+		"a longer batch":    {behind(oversizedMessages), false},
+		"a meta message":    {strings.Replace(large, "/a", bayeux.MetaConnect, 1), false},
+		"no client":         {batchOfSizes("", limit), false},
+	} {
+		if _, got := parseOversized([][]byte{[]byte(c.text)}, limit); got != c.want {
+			t.Errorf("%s is refused in Bayeux: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestClientCannotSendAStub(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		text := strings.Replace(batchOfSizes(f.connected(), 1), "{", `{"error":"413::too_large",`, 1)
+		mustHold(t, f.request("POST", "/cometd", text).body, `"successful":true`)
+	})
+}
+
+func TestOtherOversizedBodiesAreRefusedUnread(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		for path, size := range map[string]int{"/cometd": oversizedBytes + 1, "/other": oversizedBytes} {
+			conn, r := f.raw()
+			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", path, size)
+			status, _ := r.ReadString('\n')
+			mustHold(t, status, " 413 ")
+		}
+	})
+}
+
 func FuzzParseOversized(f *testing.F) {
 	const limit = 128
 	f.Add([]byte(batchOfSizes("a", 1, limit)))

@@ -1,0 +1,92 @@
+package comet
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/turn"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// turnlessTime is how long all subscribes of a turnlessSession miss their turn, each after a second.
+const turnlessTime = 6 * time.Second
+
+// turnlessSession is at a comet whose policy in the end allows a channel if it is shown the message that has named it.
+type turnlessSession struct {
+	*fixture
+	id string
+}
+
+func withTurnlessSession(t *testing.T, test func(*testing.T, turnlessSession)) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		began := time.Now()
+		judge := func(_ *Session, channel string, m *Message) Decision {
+			if time.Since(began) < turnlessTime {
+				time.Sleep(time.Second)
+				return Decision{Error: turn.ErrMissed}
+			}
+			return Decision{Allowed: m.Subscription.Text() == channel}
+		}
+		f := startPrepared(t, func(c *Config) { c.MaxInterval = time.Minute }, func(s *Server) { s.SetPolicy(strict{subscribe: judge}) })
+		test(t, turnlessSession{f, f.connected()})
+	})
+}
+
+func (s turnlessSession) change(meta, channel string) string {
+	return fmt.Sprintf(`{"channel":%q,"clientId":%q,"subscription":%q}`, meta, s.id, channel)
+}
+
+func (s turnlessSession) send(messages string) { s.request("POST", "/cometd", "["+messages+"]") }
+
+func (s turnlessSession) endsUpWith(want int) {
+	s.tb.Helper()
+	time.Sleep(2 * turnlessTime)
+	if got := s.Session(s.id).Subscriptions(); len(got) != want {
+		s.tb.Errorf("the session has the subscriptions %v, want %d", got, want)
+	}
+}
+
+func TestDelayedSubscribesAreJudgedByTheirOwnMessages(t *testing.T) {
+	withTurnlessSession(t, func(_ *testing.T, s turnlessSession) {
+		s.send(s.change(bayeux.MetaSubscribe, "/a") + "," + s.change(bayeux.MetaSubscribe, "/b"))
+		s.endsUpWith(2)
+	})
+}
+
+func TestOvertakenSubscribeIsNotDelayed(t *testing.T) {
+	withTurnlessSession(t, func(_ *testing.T, s turnlessSession) {
+		time.AfterFunc(time.Second/2, func() { s.send(s.change(bayeux.MetaUnsubscribe, "/a")) })
+		s.send(s.change(bayeux.MetaSubscribe, "/a"))
+		s.endsUpWith(0)
+	})
+}
+
+func TestWithdrawnSubscribeCanBeDelayedAgain(t *testing.T) {
+	withTurnlessSession(t, func(_ *testing.T, s turnlessSession) {
+		s.send(s.change(bayeux.MetaSubscribe, "/other"))
+		subscribe := s.change(bayeux.MetaSubscribe, "/a")
+		s.send(subscribe + "," + s.change(bayeux.MetaUnsubscribe, "/a") + "," + subscribe)
+		s.endsUpWith(2)
+	})
+}
+
+// A move waits for a session's exchanges, and would otherwise leave the subscribes behind.
+func TestDelayedSubscribesCountAsAnExchange(t *testing.T) {
+	withTurnlessSession(t, func(t *testing.T, s turnlessSession) {
+		exchanges := func() uint16 {
+			session := s.session(s.id)
+			session.mu.Lock()
+			defer session.mu.Unlock()
+			return session.exchanges
+		}
+		s.send(s.change(bayeux.MetaSubscribe, "/a"))
+		during := exchanges()
+		s.endsUpWith(1)
+		if after := exchanges(); during != 1 || after != 0 {
+			t.Errorf("the session had %d exchanges during the delay and %d after it, want 1 and 0", during, after)
+		}
+	})
+}
