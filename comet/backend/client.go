@@ -73,7 +73,9 @@ func New(cfg Config, server *comet.Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, url: u,
 		log:        cmp.Or(cfg.Log, zap.NewNop()).Named("backend").With(zap.String("backend", u.Host)), // the rest may be a secret
-		handshakes: newLane(questionTimeout, maxDecision), permits: newLane(questionTimeout, maxDecision), calls: newLane(callTimeout, maxResult),
+		handshakes: newLane(questionTimeout, requestBudget-maxWait, maxDecision),
+		permits:    newLane(questionTimeout, questionTimeout, maxDecision), // A subscribe may have waited for the rest of the budget.
+		calls:      newLane(callTimeout, callTimeout, maxResult),
 	}
 	c.keys, _ = parseSecrets(cfg.Secret) // validated
 	c.requests, c.durations = newMetrics()

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"maps"
@@ -56,6 +57,7 @@ var (
 type lane struct {
 	// fixed after construction
 	timeout   time.Duration
+	longest   time.Duration // see beginRequest
 	maxAnswer int
 	running   chan struct{}
 	// A request holds the gate of its class while it waits for running. The classes thus take turns, however long their queues are.
@@ -64,6 +66,7 @@ type lane struct {
 	mu sync.Mutex
 	// guarded by mu
 	entered   int
+	open      list.List          // of openRequest, oldest first
 	shares    map[string]*share  // by party, while it has requests
 	suspects  map[string]suspect // by party
 	failures  int                // since the last answer
@@ -90,9 +93,9 @@ type share struct {
 	entered  int // These are the requests that are counted.
 }
 
-func newLane(timeout time.Duration, maxAnswer int) *lane {
+func newLane(timeout, longest time.Duration, maxAnswer int) *lane {
 	l := &lane{
-		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning),
+		timeout: timeout, longest: longest, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning),
 		shares: make(map[string]*share), suspects: make(map[string]suspect),
 	}
 	for i := range l.gates {

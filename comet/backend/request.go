@@ -91,12 +91,15 @@ func (c *Client) send(ctx context.Context, q question, leave func()) response {
 // postAndObserve posts a question, and tells its lane how that went.
 func (c *Client) postAndObserve(q question) response {
 	start := time.Now()
-	r := c.post(q)
+	ctx, end := q.lane.beginRequest(c.life)
+	r := c.post(ctx, q)
+	wasAnswered := backendAnswered(r.status, r.err)
+	end(wasAnswered)
 	if r.err != nil && c.life.Err() != nil {
 		return response{err: errAbandoned} // which says nothing about the backend
 	}
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
-	down, changed := q.lane.recordResult(q, backendAnswered(r.status, r.err))
+	down, changed := q.lane.recordResult(q, wasAnswered)
 	switch {
 	case changed && down:
 		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it responds, clients whose requests failed share one retry per second",
@@ -119,9 +122,7 @@ func backendAnswered(status int, err error) bool {
 var errTooLarge = errors.New("the response is too large")
 
 // post uses the transport directly, which follows no redirects, and whose errors do not quote the URL.
-func (c *Client) post(q question) response {
-	ctx, cancel := context.WithTimeoutCause(c.life, q.lane.timeout, fmt.Errorf("no response within %v", q.lane.timeout))
-	defer cancel()
+func (c *Client) post(ctx context.Context, q question) response {
 	request, err := c.newRequest(ctx, q, time.Now())
 	if err != nil {
 		return response{err: err}
