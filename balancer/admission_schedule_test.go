@@ -45,7 +45,7 @@ func oneOf[T any](random *rand.Rand, values ...T) T { return values[random.IntN(
 // randomWorkload returns one in which the server has the capacity, and the limit may delay nobody by more than 2 s.
 func randomWorkload(random *rand.Rand) workload {
 	loginTime := func() time.Duration {
-		return oneOf[time.Duration](random, 20, 300, 600, 900, 1300, 2000) * time.Millisecond
+		return time.Duration(oneOf(random, 20, 300, 600, 900, 1300, 2000)) * time.Millisecond
 	}
 	w := workload{
 		seed: random.Uint64(), firstLogin: loginTime(), login: loginTime(), changeTime: oneOf(random, 0, 5*time.Second),
@@ -218,6 +218,7 @@ func TestAdmissionOfCrowds(t *testing.T) {
 		{"50 a second from one address, logins of 4 s", workload{users: 1000, perSecond: 50, addresses: 1, login: 4 * time.Second}, 20 * time.Second},
 		{"300 at once, logins of 1 s", workload{users: 300, perSecond: atOnce, login: time.Second}, 5 * time.Second},
 		{"300 at once, logins of 8 s", workload{users: 300, perSecond: atOnce, login: 8 * time.Second}, 45 * time.Second},
+		{"10 a second, logins slow down to 7 s", workload{users: 400, perSecond: 10, login: 7 * time.Second, changeTime: 10 * time.Second}, 120 * time.Second},
 		{"60 beside 300 who hang", workload{users: 60, perSecond: 1, login: 50 * time.Millisecond, hanging: 300, hangingWithin: 10 * time.Second}, 25 * time.Second},
 		{"450 at once, a pool of 20 a second", workload{users: 450, perSecond: atOnce, login: 200 * time.Millisecond, workers: 4}, 40 * time.Second},
 		{"the same on upgrades", workload{users: 450, perSecond: atOnce, login: 200 * time.Millisecond, workers: 4, logsInOnUpgrade: true}, 40 * time.Second},

@@ -20,7 +20,7 @@ type nextBytes uint8
 const (
 	// nextOther: they need no turn.
 	nextOther nextBytes = iota
-	// nextUnread: they are the first ones of a Bayeux WebSocket whose dialogue is not followed.
+	// nextUnread: they are of a Bayeux WebSocket's first message, which no dialogue has read.
 	nextUnread
 	// nextHandshake: they complete a handshake.
 	nextHandshake
@@ -40,20 +40,20 @@ func (o *tunnelOwner) Admit(t *tunnel.Tunnel, p []byte) tunnel.Wait {
 		place := o.place
 		o.place = nil
 		o.hasTurn = false
-		o.watchHandshake(place)
+		o.watchHandshake(next, place)
 		return nil
 	}
-	w := &socketWait{owner: o, tunnel: t, isMovable: next == nextMovableHandshake}
+	w := &socketWait{owner: o, tunnel: t, kind: next}
 	w.reserveTurn(conf)
 	if w.mayPass() {
-		o.watchHandshake(w.place)
+		o.watchHandshake(w.kind, w.place)
 		return nil
 	}
 	w.begin()
 	return w
 }
 
-// countsAsHandshake judges a WebSocket whose dialogue is not followed by its first bytes, or failing that by its cookie.
+// countsAsHandshake judges an unread first message by its bytes, or failing that by the client's cookie.
 func (o *tunnelOwner) countsAsHandshake(first []byte) bool {
 	if messages := wssession.Peek(first); messages != nil {
 		return reply.HasChannel(messages, bayeux.MetaHandshake)
@@ -72,13 +72,13 @@ func (o *tunnelOwner) waitingSince() time.Time {
 // socketWait is the wait of a handshake in its tunnel. It implements tunnel.Wait, and belongs to the tunnel's driver.
 type socketWait struct {
 	waitState
-	owner     *tunnelOwner
-	tunnel    *tunnel.Tunnel
-	isMovable bool
-	turnAt    time.Time // when the rate admits it
-	noTurn    Reason    // set if the rate does not admit it in time
-	refuseAt  time.Time
-	timer     *time.Timer
+	owner    *tunnelOwner
+	tunnel   *tunnel.Tunnel
+	kind     nextBytes
+	turnAt   time.Time // when the rate admits it
+	noTurn   Reason    // set if the rate does not admit it in time
+	refuseAt time.Time
+	timer    *time.Timer
 }
 
 func (w *socketWait) reserveTurn(conf *Config) {
@@ -131,13 +131,13 @@ func (w *socketWait) Review(held []byte, mayLeave bool) (tunnel.Ruling, []byte) 
 	o := w.owner
 	if w.mayPass() {
 		w.end()
-		o.watchHandshake(w.place)
+		o.watchHandshake(w.kind, w.place)
 		return tunnel.Pass, nil
 	}
 	wasDismissed := w.place != nil && w.place.HasEnded()
 	shouldLeave := wasDismissed || w.tunnel.GracefulReason() == tunnel.Draining
 	switch {
-	case shouldLeave && w.isMovable && mayLeave:
+	case shouldLeave && w.kind == nextMovableHandshake && mayLeave:
 		o.socket.leaveWithHandshake(held)
 		w.Cancel()
 		return tunnel.Leave, nil

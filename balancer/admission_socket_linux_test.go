@@ -328,3 +328,21 @@ func TestRefusalIsNotWrittenIntoAMessageOfTheComet(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstMessageThatIsTooLongToReadTakesATurn(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", echoSocket))
+	b.admission.expectReturns(10)
+	conn := b.dial("/cometd")
+	for range 2 {
+		if err := echoes(conn, socketHandshake+strings.Repeat(" ", 70<<10)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.admission.mu.Lock()
+	defer b.admission.mu.Unlock()
+	if taken := 10 - b.admission.returning; taken != 1 {
+		t.Errorf("%d turns were taken, want 1", taken)
+	}
+}

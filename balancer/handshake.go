@@ -125,10 +125,10 @@ func (rq *request) patienceLeft() time.Duration {
 }
 
 // watchHandshake is called when the client's handshake goes to the server, with the place that it has got, if any. One is
-// timed at a time, and only if its reply can be read.
-func (o *tunnelOwner) watchHandshake(place *concurrency.Place) {
+// timed at a time, and only if it has been read.
+func (o *tunnelOwner) watchHandshake(kind nextBytes, place *concurrency.Place) {
 	switch {
-	case o.socket == nil:
+	case kind == nextUnread:
 		o.place = place
 	case o.watched != nil || o.slot == nil:
 		place.End(concurrency.Unknown)

@@ -56,6 +56,7 @@ type webSocket struct {
 	session          string       // the clientId of the last handshake or connect in the current tunnel, if any
 	moving           *moveState   // nil until it first leaves a comet
 	state            socketState  // changed only by apply
+	hasSentMessage   bool         // a comet has got a whole message of the client
 	hadSession       bool         // it has carried a session, so what its upgrade says may be out of date
 	handshakeAdvices uint8        // how often the client was advised to handshake since it lost its comet
 	redirects        uint8        // redirects in a row
@@ -210,6 +211,10 @@ func (s *webSocket) leavesForFirstMessage(messages []bayeux.Message, mayLeave bo
 // message, and that the client awaited no reply. A handshake by itself is held back if another comet should get it.
 func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, wasIdle, mayLeave bool) tunnel.Verdict {
 	single := wasIdle && sent.Completed == 1
+	if sent.Unread && !s.hasSentMessage {
+		s.owner.next = nextUnread
+	}
+	s.hasSentMessage = s.hasSentMessage || sent.Completed > 0
 	if sent.Handshake {
 		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage && s.redirects < maxRedirects
 		if isMovable && mayLeave && s.shouldAvoidServer() {

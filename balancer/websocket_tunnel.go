@@ -233,10 +233,10 @@ func (o *tunnelOwner) noteDeparture(dr *drain) {
 // CountMessages counts messages.
 func (o *tunnelOwner) CountMessages(messages int) { o.messages.Add(float64(messages)) }
 
-// OnCometData shows that the comet is not silent, and that it serves a session. Where replies are not read, any data is
-// taken for the reply to the handshake.
+// OnCometData shows that the comet is not silent, and that it serves a session. Any data is taken for the reply to
+// a handshake that was not read.
 func (o *tunnelOwner) OnCometData() {
-	if o.socket == nil {
+	if wasSent := !o.hasTurn; wasSent {
 		o.endPlace(concurrency.Accepted)
 	}
 	c := o.comet.Current()

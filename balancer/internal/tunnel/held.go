@@ -75,7 +75,7 @@ func (r *relay) refuseClient(frames []byte) bool {
 	r.cannotMove = true
 	r.reason.CompareAndSwap(uint32(None), uint32(Refused))
 	if r.clientFrames.AtFrameBoundary() && r.up.backlog == nil {
-		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // There is no need to wait for the answer.
+		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // This is a courtesy, which the close may cut off.
 	}
 	r.cometUnwritable = true
 	if !r.cometFrames.AtMessageBoundary() || r.cometFrames.Closed() {

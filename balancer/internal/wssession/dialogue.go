@@ -134,6 +134,7 @@ type ClientResult struct {
 	Progress
 	Completed int              // messages and close frames that were completed
 	Handshake bool             // one of the messages is a handshake
+	Unread    bool             // one of the messages could not be read
 	Batch     bool             // the last WebSocket message held several Bayeux messages
 	First     []bayeux.Message // those of the first readable frame, if they were asked for
 }
@@ -164,6 +165,7 @@ func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s Clien
 		case m.Op == wsframe.OpPing:
 			d.ping = new(string(m.Payload))
 		case m.Op < wsframe.OpClose && !ok:
+			s.Unread = true
 			d.untrackedUntil = now.Add(replyTimeout).UnixNano()
 		}
 		return !s.Handshake
