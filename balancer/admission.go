@@ -290,10 +290,10 @@ func (b *Balancer) needsOnlyPlace(slot *connSlot) bool {
 	return !limitsAddresses && !maySteer && !slot.hasAuth() && b.admission.expectsReturn(conf)
 }
 
-// admitMovedSocket applies a rate that the operator has set to the next comet of a WebSocket. The limit of
+// admitReattachedSocket applies a rate that the operator has set to the next comet of a WebSocket. The limit of
 // admitNewSession is not enough: WebSockets move before the fleet knows that their comet is dead, and its share would
 // go to the others. It returns again if the fleet may have changed since seen.
-func (b *Balancer) admitMovedSocket(rq *request, d fleet.Decision, seen *fleet.Snapshot) (again, admitted bool) {
+func (b *Balancer) admitReattachedSocket(rq *request, d fleet.Decision, seen *fleet.Snapshot) (again, admitted bool) {
 	rq.wait.awaitsTurn = true
 	defer func() { rq.wait.awaitsTurn = false }()
 	last := rq.refusalDeadline(rq.conf.HandshakeWait)

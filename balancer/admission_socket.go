@@ -24,8 +24,8 @@ const (
 	nextUnread
 	// nextHandshake: they complete a handshake.
 	nextHandshake
-	// nextMovableHandshake: they are a handshake that another server could get instead.
-	nextMovableHandshake
+	// nextReroutableHandshake: they are a handshake that another server could get instead.
+	nextReroutableHandshake
 )
 
 // Admit implements tunnel.Owner.
@@ -137,7 +137,7 @@ func (w *socketWait) Review(held []byte, mayLeave bool) (tunnel.Ruling, []byte) 
 	wasDismissed := w.place != nil && w.place.HasEnded()
 	shouldLeave := wasDismissed || w.tunnel.GracefulReason() == tunnel.Draining
 	switch {
-	case shouldLeave && w.kind == nextMovableHandshake && mayLeave:
+	case shouldLeave && w.kind == nextReroutableHandshake && mayLeave:
 		o.socket.leaveWithHandshake(held)
 		w.Cancel()
 		return tunnel.Leave, nil

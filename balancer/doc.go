@@ -57,7 +57,7 @@
 //     instead, and the client notices nothing (moves.go).
 //   - If the comet of a WebSocket is lost, the balancer answers the messages that await a reply; a connect gets 402
 //     with the advice to handshake. The WebSocket then continues with the comet that takes the handshake
-//     (websocket_move.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
+//     (websocket_reattach.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
 //     incomplete.
 //   - If a comet ends a WebSocket without announcing a shutdown, one probe, which all its WebSockets share, shows whether
 //     it is lost (websocket_probe.go). If it is not, unanswered publishes get 502::comet_lost, the WebSocket is closed with

@@ -211,7 +211,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
 	if !dr.keepsClients {
 		closing.Go(func() { m.closeTunnels(ctx, dr) })
-		closing.Go(func() { m.disconnectMoved(ctx, dr) })
+		closing.Go(func() { m.disconnectDismissed(ctx, dr) })
 	}
 	movesSessions := !dr.keepsClients && m.fleet.MoveKey(c) != ""
 	if movesSessions {

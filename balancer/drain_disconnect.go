@@ -78,14 +78,14 @@ func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID strin
 	from.Move = "" // no session is looked for only to be ended
 	rq.encodeMessages([]bayeux.Message{bye}, &one.out, &from)
 	one.out.Head = from.AppendTo(nil, d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
-	if !rq.migration.drain.disconnects.add(one) {
+	if !rq.dismissal.drain.disconnects.add(one) {
 		b.metrics.leftToExpire.Inc()
 	}
 }
 
-// disconnectMoved ends the sessions whose clients were moved, one after the other, until ctx
+// disconnectDismissed ends the sessions whose clients were moved, one after the other, until ctx
 // ends. Those that are left then expire by themselves.
-func (m *drainManager) disconnectMoved(ctx context.Context, dr *drain) {
+func (m *drainManager) disconnectDismissed(ctx context.Context, dr *drain) {
 	tick := time.NewTicker(drainTick)
 	defer tick.Stop()
 	for {

@@ -82,7 +82,7 @@ func (m *drainManager) noteHandshake(c arrival.Client, at *fleet.Comet, e arriva
 // compressed, because of CometD's compressed messages only the first can be read, and that is the 402 for the old
 // session.
 func (b *Balancer) noteHandshakeSent(rq *request, at *fleet.Comet) {
-	if !rq.Handshake && !rq.Movable {
+	if !rq.Handshake && !rq.CanReattach {
 		return
 	}
 	if b.drains.arrivals.Note(b.identifyClient(rq), at.NameTag, arrival.Sent) && rq.wait.socket == nil && !at.Gossips {

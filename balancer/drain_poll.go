@@ -32,11 +32,11 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason == ReasonDraining {
 		rq.head.Uncompressed = true // the answer tells whether the comet knows the session
 	}
-	if rq.rec.kind != recordPoll || rq.migration != nil || rq.searches > 0 {
+	if rq.rec.kind != recordPoll || rq.dismissal != nil || rq.searches > 0 {
 		return
 	}
 	dr := backendOf(d.Comet.Current()).drain.Load()
-	var m migration
+	var m dismissal
 	if dr == nil && rq.prior == nil { // else the fast path has sent it as it came
 		m.round, m.source = b.countPollSent(rq, d)
 		if m.source != nil {
@@ -67,14 +67,14 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 		return // the comet will refuse the poll, which then follows the session
 	}
 	m.drain, m.usesAck, m.forced = dr, connect.ExtField("ack") != "", late
-	rq.migration = new(m)
+	rq.dismissal = new(m)
 	rq.limitHoldTime(connect, 0)
 	rq.out.Immediate, rq.out.Wait = true, min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout)
 	rq.head.Uncompressed = true
 }
 
 // releaseSession has a comet release the session of a poll, and reports whether it did. m gets the ticket of a rebalancing.
-func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *migration) bool {
+func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *dismissal) bool {
 	if b.fleet.MoveKey(d.Comet) == "" {
 		return false
 	}
@@ -127,10 +127,10 @@ type originalPoll struct {
 
 // undoRewrite undoes the changes made to move a client that turned out not to belong to the draining comet.
 func (rq *request) undoRewrite() {
-	if t := rq.migration; t != nil {
+	if t := rq.dismissal; t != nil {
 		t.drain.returnMoveToken()
 	}
-	rq.migration, rq.out.Immediate = nil, false
+	rq.dismissal, rq.out.Immediate = nil, false
 	if o := rq.original; o != nil {
 		rq.original = nil
 		*rq.connectMessage() = o.connect
@@ -151,14 +151,14 @@ func (rq *request) hasOnlyConnects() bool {
 	return true
 }
 
-// migration is the state of a request that moves its client. The /meta/connect is rewritten so that the
+// dismissal is the state of a request that moves its client. The /meta/connect is rewritten so that the
 // comet answers at once with all queued messages. That answer is relayed with its connect reply changed
 // to "session unknown" and advice to handshake. The session is disconnected a little later, so that
 // messages in flight are still accepted.
 //
 // A client with the ack extension is moved only by an answer that contains nothing but replies, because
 // its connect has then acknowledged all earlier messages.
-type migration struct {
+type dismissal struct {
 	drain   *drain
 	usesAck bool // the connect acknowledges: the ack extension is in use
 	forced  bool // time is up: move the client whatever the answer contains
@@ -199,8 +199,8 @@ func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision
 		b.drains.notePollForDrain(d.Comet)
 	}
 	switch {
-	case rq.migration != nil:
-		b.moveClientByAnswer(rq, d)
+	case rq.dismissal != nil:
+		b.dismissByAnswer(rq, d)
 	case rq.isResentForShutdown():
 		rq.prependToAnswer(rq.originalPollMessages())
 	}
@@ -209,9 +209,9 @@ func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision
 	return nil
 }
 
-// moveClientByAnswer rewrites the comet's answer so that it moves the client, if possible.
-func (b *Balancer) moveClientByAnswer(rq *request, d fleet.Decision) {
-	m, response := rq.migration, &rq.ctx.Response
+// dismissByAnswer rewrites the comet's answer so that it moves the client, if possible.
+func (b *Balancer) dismissByAnswer(rq *request, d fleet.Decision) {
+	m, response := rq.dismissal, &rq.ctx.Response
 	replies, err := bayeux.Parse(reply.UnwrapJSONP(rq.callback, response.Body()))
 	if err != nil || response.StatusCode() != fasthttp.StatusOK {
 		return // superseded by another poll, say
@@ -280,9 +280,9 @@ func (b *Balancer) endPolls(to *upstream.Pool, keepsSessions bool) {
 	b.fast.forLoopPools(to, func(p *upstream.LoopPool) { p.Fail(upstream.Drained, true) })
 }
 
-// forceMove answers a poll that is broken off at the end of a drain and cannot be sent
+// forceDismissal answers a poll that is broken off at the end of a drain and cannot be sent
 // again, because of what else is in its batch.
-func (b *Balancer) forceMove(rq *request, c *fleet.Comet) *outcome {
+func (b *Balancer) forceDismissal(rq *request, c *fleet.Comet) *outcome {
 	if b.live.sharesSessions(c) {
 		return &outcome{why: ReasonDrained, reply: reply.Reconnect}
 	}

@@ -324,7 +324,7 @@ func TestUndoRewrite(t *testing.T) {
 		rq.head.Header.SetMethod(method)
 		rq.head.Header.SetRequestURI("/cometd?message=" + text)
 		rq.out.Body, rq.head.Body, rq.out.Wait = []byte(text), int64(len(text)), time.Hour
-		rq.migration = &migration{drain: &drain{maxRate: rate.NewLimiter(1, 1)}}
+		rq.dismissal = &dismissal{drain: &drain{maxRate: rate.NewLimiter(1, 1)}}
 		rq.limitHoldTime(rq.connectMessage(), time.Second)
 		rq.limitHoldTime(rq.connectMessage(), 0)
 		rq.out.Wait, rq.head.Uncompressed = time.Second, true
@@ -333,7 +333,7 @@ func TestUndoRewrite(t *testing.T) {
 		}
 		rq.undoRewrite()
 		if string(rq.out.Body) != text || rq.head.Body != int64(len(text)) || rq.head.Target != nil || rq.out.Wait != time.Hour ||
-			rq.head.Uncompressed || rq.migration != nil || rq.connectMessage().Advice != "" {
+			rq.head.Uncompressed || rq.dismissal != nil || rq.connectMessage().Advice != "" {
 			t.Errorf("%s: %s, %s, %+v", method, rq.out.Body, rq.head.Target, rq)
 		}
 	}

@@ -52,10 +52,10 @@ const (
 	exitTarpit
 	// exitWaited: the request was parked, and its wait is over.
 	exitWaited
-	// exitMoved: a client that has lost its comet handshakes on its WebSocket.
-	exitMoved
+	// exitReattach: a client that has lost its comet handshakes on its WebSocket.
+	exitReattach
 
-	numExitReasons = int(exitMoved) + 1
+	numExitReasons = int(exitReattach) + 1
 )
 
 // String is the metric label.

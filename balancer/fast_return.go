@@ -26,11 +26,11 @@ func (c *fastConn) handOverSocket(s *webSocket) {
 	l := c.loop
 	h := s.repeatUpgrade(c.sock.TakeBack())
 	if s.targetSession != "" || !l.b.needsOnlyPlace(c.slot) || !l.parseUpgrade(c, s) {
-		c.handToServer(exitMoved, h)
+		c.handToServer(exitReattach, h)
 		return
 	}
 	h.resumed.request = h.unread
-	c.awaitPlace(exitMoved, h.resumed)
+	c.awaitPlace(exitReattach, h.resumed)
 }
 
 // parseUpgrade puts the routing keys of a WebSocket's upgrade into the loop's scratch space.
@@ -45,7 +45,7 @@ func (l *fastLoop) parseUpgrade(c *fastConn, s *webSocket) (ok bool) {
 	l.rq.Kind = fleet.KindBayeux
 	l.rq.Upgrade = true
 	l.rq.NoUserAgent = len(l.header.UserAgent()) == 0
-	l.rq.Movable = true
+	l.rq.CanReattach = true
 	l.rq.Rehandshake = true
 	return true
 }

@@ -19,7 +19,7 @@ type request struct {
 	fleet.RoutingKeys
 	ctx           *fasthttp.RequestCtx // until its answer is written
 	rec           requestRecord
-	migration     *migration // moves its client to another comet; usually nil
+	dismissal     *dismissal // moves its client to another comet; usually nil
 	original      *originalPoll
 	notOnDraining bool             // the draining comet does not know the session
 	originalConn  *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
@@ -152,8 +152,8 @@ func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 // A poll whose comet is down also waits while no comet is healthy, because none could take the handshake
 // that follows. The client's other messages are already lost, and are answered at once.
 func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
-	if s := rq.wait.socket; s != nil && s.moving.returning && s.moving.origin.Comet.IsAlive() {
-		return *s.moving.origin
+	if s := rq.wait.socket; s != nil && s.reattach.returning && s.reattach.origin.Comet.IsAlive() {
+		return *s.reattach.origin
 	}
 	for {
 		if rq.wait.place == nil {
@@ -194,7 +194,7 @@ func (b *Balancer) awaitComet(rq *request) fleet.Decision {
 		}
 		hasTurnThere := reserved != nil && reserved.Comet == d.Comet
 		if d.Comet != nil && rq.Rehandshake && rq.conf.hasFixedRate() && !hasTurnThere {
-			switch again, admitted := b.admitMovedSocket(rq, d, seen); {
+			switch again, admitted := b.admitReattachedSocket(rq, d, seen); {
 			case again:
 				continue
 			case !admitted:
@@ -233,8 +233,8 @@ func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *
 		return &outcome{why: retryLaterReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
 	case replyDenied:
 		return &outcome{why: ReasonDenied, reply: reply.Refusal(bayeux.ErrorHandshakeDenied), retryable: true}
-	case replySessionMoved:
-		return b.forceMove(rq, c)
+	case replyDismissed:
+		return b.forceDismissal(rq, c)
 	case replyReconnect:
 		return &outcome{why: ReasonStopping, reply: reply.Reconnect, originalMessages: rq.originalPollMessages()}
 	default:

@@ -275,7 +275,7 @@ func (a *attempt) findCometWithRoom() bool {
 		return false
 	}
 	found := a.findOtherComet()
-	canBeFoundByClientID := rq.Movable && a.Comet.Gossips && rq.conf.Keys.ClientID
+	canBeFoundByClientID := rq.CanReattach && a.Comet.Gossips && rq.conf.Keys.ClientID
 	if !found && (rq.Rehandshake || canBeFoundByClientID) {
 		a.otherComet, found = a.b.fleet.PickOther(&rq.RoutingKeys, a.Decision)
 	}

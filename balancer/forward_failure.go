@@ -43,8 +43,8 @@ const (
 	tryOtherComet
 	// replyDenied: no comet takes the handshake.
 	replyDenied
-	// replySessionMoved: tell the client that its session has ended, so that it starts one elsewhere.
-	replySessionMoved
+	// replyDismissed: tell the client that its session has ended, so that it starts one elsewhere.
+	replyDismissed
 	// dropClient: there is nobody left to answer.
 	dropClient
 	// delivered: the comet's answer was relayed.
@@ -132,7 +132,7 @@ func (f *failedAttempt) verdict() verdict {
 		if repeats {
 			return retrySameComet
 		}
-		return replySessionMoved
+		return replyDismissed
 	case upstream.ClientBroke, upstream.ClientGone:
 		return dropClient
 	case upstream.Timeout:

@@ -48,7 +48,7 @@ func TestVerdictAfterFailure(t *testing.T) {
 		upstream.StillHeld:      {retrySameComet, replyReconnect, replyReconnect, retrySameComet, replyReconnect, replyReconnect},
 		upstream.ClientBroke:    {dropClient, dropClient, dropClient, dropClient, dropClient, dropClient},
 		upstream.ClientGone:     {dropClient, dropClient, dropClient, dropClient, dropClient, dropClient},
-		upstream.Drained:        {retrySameComet, replySessionMoved, replySessionMoved, retrySameComet, replySessionMoved, replySessionMoved},
+		upstream.Drained:        {retrySameComet, replyDismissed, replyDismissed, retrySameComet, replyDismissed, replyDismissed},
 		upstream.Misdirected:    {followMove, followMove, followMove, followMove, followMove, followMove},
 		upstream.UnknownSession: {reroute, reroute, reroute, reroute, reroute, reroute},
 	}

@@ -40,11 +40,11 @@ const (
 func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		trailers := headers.WatchTrailers(&ctx.Request.Header)
-		var moving *webSocket // whose upgrade this request repeats
+		var detached *webSocket // whose upgrade this request repeats
 		if c := clientConnOf(ctx.Conn()); c != nil {
 			c.idleSince.Store(0)
 			if c.handoff != nil && c.handoff.resumed != nil {
-				moving = c.handoff.resumed.socket
+				detached = c.handoff.resumed.socket
 			}
 		}
 		defer func() {
@@ -76,8 +76,8 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 			return
 		}
 		handler(ctx)
-		if moving != nil {
-			b.handleFailedMove(ctx, moving)
+		if detached != nil {
+			b.handleFailedReattach(ctx, detached)
 		}
 	}
 }

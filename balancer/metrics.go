@@ -32,8 +32,8 @@ type metrics struct {
 	refused *prometheus.CounterVec
 	// closedTunnels counts tunnels that the balancer ended, by reason.
 	closedTunnels *prometheus.CounterVec
-	// movedSockets counts WebSockets that stayed open when their comet was lost or left, by reason.
-	movedSockets *prometheus.CounterVec
+	// reattachedSockets counts WebSockets that stayed open when their comet was lost or left, by reason.
+	reattachedSockets *prometheus.CounterVec
 	// tunnels is the number of open tunnels, held the number of requests awaiting a comet's answer, and
 	// waiting the number that cannot be served yet.
 	tunnels, held, waiting prometheus.Gauge
@@ -115,7 +115,7 @@ func newMetrics() *metrics {
 		held:             gauge("held", "Requests waiting for a server's response."),
 		waiting:          gauge("waiting", "Requests waiting in the balancer for a server or for their turn."),
 		moved:            counters("moved_total", "Clients moved off a draining server, by how they left.", "comet", "how"),
-		movedSockets: counters("tunnels_moved_total", "WebSockets that stayed open and continued on another server, by the "+
+		reattachedSockets: counters("tunnels_moved_total", "WebSockets that stayed open and continued on another server, by the "+
 			"reason for leaving the previous server.", "reason"),
 		leftToExpire: prometheus.NewCounter(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "moved_left_total",
@@ -132,7 +132,7 @@ func newMetrics() *metrics {
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.requests, m.requestSeconds, m.pollSeconds, m.tunnelSeconds, m.messages, m.unknown, m.truncated,
-		m.answered, m.reroutes, m.refused, m.closedTunnels, m.movedSockets,
+		m.answered, m.reroutes, m.refused, m.closedTunnels, m.reattachedSockets,
 		m.tunnels, m.held, m.waiting, m.hangups, m.checks, m.queueResults, m.queueSeconds,
 		m.transitions, m.faults, m.spared, m.learnt, m.handshakes, m.handshakeSeconds,
 		m.moved, m.leftToExpire,

@@ -60,11 +60,11 @@ func (b *Balancer) moveHeader(rq *request, c *fleet.Comet) string {
 	switch {
 	case r.Key == "" || rq.Kind != fleet.KindBayeux:
 		return ""
-	case rq.Upgrade && !rq.Movable:
+	case rq.Upgrade && !rq.CanReattach:
 		r.Verb = movewire.Opaque
 	case rq.Upgrade && namesSession:
 		r.Verb = movewire.Session
-		if s := rq.wait.socket; s != nil && s.state == socketResuming && s.moving.departed == rq.ClientID {
+		if s := rq.wait.socket; s != nil && s.state == socketResuming && s.reattach.departed == rq.ClientID {
 			r.Verb = movewire.Kept
 		}
 		r.ClientID = rq.ClientID
@@ -92,8 +92,8 @@ func checkMisdirected(w *upstream.Conn, a upstream.Answer, head []byte, isAllRea
 // routeToSession is routeOrWait, and looks for a session that may have moved. t is what a comet has just said of it, if anything.
 func (b *Balancer) routeToSession(rq *request, t trail) (fleet.Decision, *outcome) {
 	if s := rq.wait.socket; s != nil && t.absence == "" && rq.ClientID != "" {
-		t = s.moving.trail
-		s.moving.trail = trail{}
+		t = s.reattach.trail
+		s.reattach.trail = trail{}
 	}
 	if t.absence == "" {
 		d := b.routeOrWait(rq)

@@ -340,7 +340,7 @@ func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
 	rb.round.Store(ro)
 	defer rb.round.Store(nil)
 	for _, s := range ro.sources {
-		r.disconnecting.Go(func() { m.disconnectMoved(ctx, s.drain) })
+		r.disconnecting.Go(func() { m.disconnectDismissed(ctx, s.drain) })
 	}
 	deadline, before := time.Now().Add(m.live.conf().DrainTime), r.status.Moved
 	for over := false; !over; {

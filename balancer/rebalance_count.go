@@ -109,8 +109,8 @@ func confirmsSession(rq *request, r *requestRecord) bool {
 // countPollAnswered counts the client of a poll that was not told that its session is lost.
 func (b *Balancer) countPollAnswered(rq *request, r *requestRecord) {
 	n, c, why := b.drains.rebalancer.census.Load(), r.comet, r.reason
-	isBeingMoved := rq.migration != nil && rq.migration.next != nil
-	if n == nil || !confirmsSession(rq, r) || isBeingMoved {
+	isBeingDismissed := rq.dismissal != nil && rq.dismissal.next != nil
+	if n == nil || !confirmsSession(rq, r) || isBeingDismissed {
 		return
 	}
 	n.mu.Lock()

@@ -186,7 +186,7 @@ func (o *tunnelOwner) noteMovable(rq *request, d fleet.Decision) {
 // assignNextComet names the next comet of a poll's client, which the answer is about to move. It names it in the cookie
 // as well, for a handshake that goes through another balancer. It returns false if the client stays after all.
 func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, why Reason) bool {
-	m, browser := rq.migration, b.fleet.BrowserID(rq.Cookie)
+	m, browser := rq.dismissal, b.fleet.BrowserID(rq.Cookie)
 	if a, _ := bayeux.ParseAdvice(connectReply.Advice); a.MultipleClients && why != ReasonClientID {
 		return false // the census has not seen the browser's other tab, whose poll is still held
 	}

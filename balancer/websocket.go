@@ -25,9 +25,9 @@ const (
 	maxUpgrade = 4 << 10
 	// maxFirstMessage is how much of a client's first message is held back until it is clear which comet gets it.
 	maxFirstMessage = 8 << 10
-	// maxSocketMoves is how often a WebSocket survives the loss of its comet within movesWindow.
-	maxSocketMoves = 3
-	movesWindow    = time.Minute
+	// maxSocketLosses is how often a WebSocket survives the loss of its comet within lossesWindow.
+	maxSocketLosses = 3
+	lossesWindow    = time.Minute
 	// maxRedirects is how often in a row a WebSocket may be redirected, to the comet of its session or with a
 	// handshake that was denied or not answered.
 	maxRedirects = 3
@@ -49,21 +49,21 @@ type webSocket struct {
 
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	dialogue         wssession.Dialogue
-	owner            *tunnelOwner // of the current tunnel
-	firstFrames      []byte       // the client's first bytes in a tunnel, until it is clear which comet gets them
-	savedHandshake   string       // see saveHandshake
-	targetSession    string       // the clientId of the session to continue with; empty for a new session
-	session          string       // the clientId of the last handshake or connect in the current tunnel, if any
-	moving           *moveState   // nil until it first leaves a comet
-	state            socketState  // changed only by apply
-	hasSentMessage   bool         // a comet has got a whole message of the client
-	hadSession       bool         // it has carried a session, so what its upgrade says may be out of date
-	handshakeAdvices uint8        // how often the client was advised to handshake since it lost its comet
-	redirects        uint8        // redirects in a row
+	owner            *tunnelOwner   // of the current tunnel
+	firstFrames      []byte         // the client's first bytes in a tunnel, until it is clear which comet gets them
+	savedHandshake   string         // see saveHandshake
+	targetSession    string         // the clientId of the session to continue with; empty for a new session
+	session          string         // the clientId of the last handshake or connect in the current tunnel, if any
+	reattach         *reattachState // nil until it first leaves a comet
+	state            socketState    // changed only by apply
+	hasSentMessage   bool           // a comet has got a whole message of the client
+	hadSession       bool           // it has carried a session, so what its upgrade says may be out of date
+	handshakeAdvices uint8          // how often the client was advised to handshake since it lost its comet
+	redirects        uint8          // redirects in a row
 }
 
-// moveState is what a WebSocket needs only once it leaves a comet, which most never do.
-type moveState struct {
+// reattachState is what a WebSocket needs only once it leaves a comet, which most never do.
+type reattachState struct {
 	waitingFrames []byte              // what the client has sent for its next comet
 	waitingSince  time.Time           // when a handshake among those frames began to wait at the last comet, if it did
 	trail         trail               // what its last comet has said of the session, until that is followed
@@ -71,33 +71,33 @@ type moveState struct {
 	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
 	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
 	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
-	moves         recentMoves
+	losses        recentLosses
 	browser       clientKey // by the cookie that the client has; it gets none from a repeated upgrade
 	returning     bool      // it was not accepted, and goes back to origin
 }
 
-// prepareMove makes sure that s.moving is set.
-func (s *webSocket) prepareMove() {
-	if s.moving == nil {
-		s.moving = &moveState{browser: s.owner.browser}
+// prepareReattach makes sure that s.reattach is set.
+func (s *webSocket) prepareReattach() {
+	if s.reattach == nil {
+		s.reattach = &reattachState{browser: s.owner.browser}
 	}
 }
 
-// recentMoves are the times of a WebSocket's last moves, oldest first.
-type recentMoves []time.Time
+// recentLosses are the times at which a WebSocket has last lost a comet, oldest first.
+type recentLosses []time.Time
 
-// allow records a move, unless there have been too many lately.
-func (m *recentMoves) allow(now time.Time) bool {
-	*m = slices.DeleteFunc(*m, func(at time.Time) bool { return now.Sub(at) >= movesWindow })
-	if len(*m) == maxSocketMoves {
+// allow records a loss, unless there have been too many lately.
+func (m *recentLosses) allow(now time.Time) bool {
+	*m = slices.DeleteFunc(*m, func(at time.Time) bool { return now.Sub(at) >= lossesWindow })
+	if len(*m) == maxSocketLosses {
 		return false
 	}
 	*m = append(*m, now)
 	return true
 }
 
-// isMovableUpgrade reports whether the WebSocket of an upgrade can go on with another comet.
-func (b *Balancer) isMovableUpgrade(ctx *fasthttp.RequestCtx) bool {
+// canReattachUpgrade reports whether the WebSocket of an upgrade can go on with another comet.
+func (b *Balancer) canReattachUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	c := clientConnOf(ctx.Conn())
 	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && plainTCP(c) != nil
@@ -112,7 +112,7 @@ func negotiatedOptions(head []byte) unique.Handle[string] {
 // attachWebSocket attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the
 // tunnel, because the client's messages cannot be read.
 func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *webSocket {
-	if !rq.Movable {
+	if !rq.CanReattach {
 		return nil
 	}
 	negotiated, known := wsframe.ReadNegotiated(upstream.Header(head, "Sec-WebSocket-Extensions"))
@@ -128,9 +128,9 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 			s.tls = c.tls.clientTLS
 		}
 	} else {
-		s.moving.formerComets = slices.DeleteFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
-		s.moving.origin, s.moving.returning = nil, false
-		s.moving.trail = trail{}
+		s.reattach.formerComets = slices.DeleteFunc(s.reattach.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
+		s.reattach.origin, s.reattach.returning = nil, false
+		s.reattach.trail = trail{}
 	}
 	s.dialogue = dlg
 	s.owner = o
@@ -152,7 +152,7 @@ func rawUpgradeHead(h *fasthttp.RequestHeader) []byte {
 	return head
 }
 
-// FromClient implements tunnel.Mover.
+// FromClient implements tunnel.Reattacher.
 func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel.Verdict) {
 	if len(p) == 0 {
 		return v
@@ -216,8 +216,8 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, 
 	}
 	s.hasSentMessage = s.hasSentMessage || sent.Completed > 0
 	if sent.Handshake {
-		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage && s.redirects < maxRedirects
-		if isMovable && mayLeave && s.shouldAvoidServer() {
+		isReroutable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage && s.redirects < maxRedirects
+		if isReroutable && mayLeave && s.shouldAvoidServer() {
 			s.leaveWithHandshake(v.Pass)
 			v.Pass = nil
 			v.Leaves = true
@@ -225,8 +225,8 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, 
 		}
 		s.owner.placedForHandshake = false
 		s.owner.next = nextHandshake
-		if isMovable {
-			s.owner.next = nextMovableHandshake
+		if isReroutable {
+			s.owner.next = nextReroutableHandshake
 		}
 	}
 	s.saveHandshake(v.Pass, single)
@@ -237,7 +237,7 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, 
 // leaveWithHandshake has a handshake routed again that the present comet has not got.
 func (s *webSocket) leaveWithHandshake(frames []byte) {
 	s.redirects++
-	s.b.countMovedSocket(movedAvoided)
+	s.b.countReattach(reattachAvoided)
 	s.savedHandshake = string(frames)
 	s.apply(socketLosesSession)
 }
@@ -279,7 +279,7 @@ func (s *webSocket) checkDenial(p []byte) bool {
 		return false
 	}
 	s.redirects++
-	s.b.countMovedSocket(movedDenied)
+	s.b.countReattach(reattachDenied)
 	return true
 }
 
@@ -295,7 +295,7 @@ func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID st
 		return "", true
 	case s.mayHaveMoved(facts.ClientID, c):
 		return facts.ClientID, false
-	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
+	case c == nil, s.reattach != nil && slices.ContainsFunc(s.reattach.formerComets, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
 		return "", false
 	case !c.IsAlive():
 		return "", true
@@ -305,7 +305,7 @@ func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID st
 	return facts.ClientID, false
 }
 
-// FromComet implements tunnel.Mover.
+// FromComet implements tunnel.Reattacher.
 func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	if s.hasSavedHandshake() && mayLeave && s.checkDenial(p) {
 		s.apply(socketLosesSession)

@@ -32,13 +32,13 @@ func (s *webSocket) needsProbe(code wsframe.Code, now time.Time) bool {
 
 // awaitsProbe reports whether the client's messages are left unread, because it is not known yet how to reply to them.
 func (c *fastConn) awaitsProbe() bool {
-	return c.state == clientDetached && !c.closeAfterWrite && c.detached.moving.doubt != nil
+	return c.state == clientDetached && !c.closeAfterWrite && c.detached.reattach.doubt != nil
 }
 
 // requestProbe has settleByProbe called in the connection's loop.
 func (c *fastConn) requestProbe() {
 	loop := c.loop
-	end := c.detached.moving.doubt
+	end := c.detached.reattach.doubt
 	comet := end.comet.Current()
 	loop.path.clients.Add(1) // so that a stopping balancer waits for the probe
 	done := func(result probeResult) {
@@ -57,10 +57,10 @@ func (c *fastConn) settleByProbe(result probeResult) {
 		return
 	}
 	s := c.detached
-	end := s.moving.doubt
-	s.moving.doubt = nil
+	end := s.reattach.doubt
+	s.reattach.doubt = nil
 	if result.provesLossOf(s.session) || !end.comet.Current().IsAlive() {
-		s.b.countMovedSocket(movedEnded)
+		s.b.countReattach(reattachEnded)
 		c.writeFrames(s.replyForLostComet())
 	} else {
 		c.closeAfterWrite = true

@@ -30,7 +30,7 @@ func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
 func (c *fastConn) serveDetached() {
 	defer panicguard.RecoverMarked(c.handlePanic)
 	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
-		if s := c.detached; len(s.moving.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
+		if s := c.detached; len(s.reattach.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
 			c.handOverSocket(s)
 			return
@@ -62,7 +62,7 @@ func (c *fastConn) handleFrames(p []byte) {
 		c.writeFrames(a.Frames)
 		c.closeDetached(wsframe.Restart, closedRefused)
 	default:
-		s.moving.waitingFrames = a.ForComet
+		s.reattach.waitingFrames = a.ForComet
 		c.sock.PushBack(p[a.Read:])
 		c.writeFrames(a.Frames)
 	}

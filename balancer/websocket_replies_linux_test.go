@@ -177,7 +177,7 @@ func TestOnlyADrainTellsTheCometThatItsClientMoves(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if m.Op != wsframe.OpClose || wsframe.IsMoved(m.Payload) != want {
+		if m.Op != wsframe.OpClose || wsframe.IsDismissal(m.Payload) != want {
 			t.Errorf("%v: the comet gets a frame of kind %d with %q", why, m.Op, m.Payload)
 		}
 	}

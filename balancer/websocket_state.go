@@ -62,10 +62,10 @@ func (s socketState) after(e socketEvent) socketState {
 func (s *webSocket) apply(e socketEvent) {
 	s.state = s.state.after(e)
 	if !s.state.hasComet() {
-		s.prepareMove()
+		s.prepareReattach()
 		if s.savedHandshake != "" && s.state != socketStale {
-			s.moving.waitingFrames = []byte(s.savedHandshake)
-			s.moving.waitingSince = s.owner.waitingSince()
+			s.reattach.waitingFrames = []byte(s.savedHandshake)
+			s.reattach.waitingSince = s.owner.waitingSince()
 		}
 	}
 	s.savedHandshake = ""

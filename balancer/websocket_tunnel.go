@@ -33,8 +33,8 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	rq.idempotency = idempotent // no message has been sent yet
 	rq.head.Upgrade = true
 	rq.out.NeedsNewConn = true
-	rq.Movable = bayeuxPath && b.isMovableUpgrade(ctx)
-	rq.head.Readable = rq.Movable
+	rq.CanReattach = bayeuxPath && b.canReattachUpgrade(ctx)
+	rq.head.Readable = rq.CanReattach
 	if s := rq.wait.socket; s != nil {
 		rq.ClientID, rq.Rehandshake = s.targetSession, s.targetSession == ""
 		rq.head.Uncompressed = strings.HasSuffix(s.negotiated.Value(), "\n") // it has no extensions, and can get none now
@@ -77,7 +77,7 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 			end()
 			ctx.Response.SetStatusCode(fasthttp.StatusSwitchingProtocols)
 			b.recordCometAnswer(rq, d)
-			return nil // see handleFailedMove
+			return nil // see handleFailedReattach
 		}
 		last := bytes.TrimSuffix(bytes.TrimSuffix(head, []byte("\n")), []byte("\r")) // lines may end in either way
 		answer := append([]byte(nil), last...)
@@ -114,7 +114,7 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	owner := b.newTunnelOwner(rq, d, client, end)
 	sides := b.tunnelSides(ctx.Conn(), w)
 	if s := b.attachWebSocket(rq, owner, answer); s != nil {
-		sides.Mover = s
+		sides.Reattacher = s
 		owner.socket = s
 	} else if rq.Kind == fleet.KindBayeux {
 		owner.next = nextUnread
@@ -162,14 +162,14 @@ func (b *Balancer) tunnelSides(client net.Conn, w *upstream.Conn) tunnel.Sides {
 
 // tunnelOwner implements tunnel.Owner. It keeps only the request details needed for the final record.
 type tunnelOwner struct {
-	b           *Balancer
-	comet       *fleet.Comet
-	messages    prometheus.Counter
-	slot        *connSlot // the client connection's slot
-	endLoad     func()
-	socket      *webSocket       // nil if the WebSocket is not read
-	clientMoved bool             // the WebSocket continues without the comet
-	absence     movewire.Absence // what the comet has said of the session in its close frame
+	b          *Balancer
+	comet      *fleet.Comet
+	messages   prometheus.Counter
+	slot       *connSlot // the client connection's slot
+	endLoad    func()
+	socket     *webSocket       // nil if the WebSocket is not read
+	isDetached bool             // the WebSocket continues without the comet
+	absence    movewire.Absence // what the comet has said of the session in its close frame
 	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.
 	placedForHandshake bool
 	hasTurn            bool // the next handshake was admitted together with the upgrade
@@ -280,7 +280,7 @@ func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {
 		began: o.began, comet: o.comet, reason: o.reason, kind: recordTunnel, status: fasthttp.StatusSwitchingProtocols,
 		waited: o.waited, bytesIn: in, bytesOut: out, closeReason: why,
 	}, o.request)
-	if why != tunnel.None && !o.clientMoved {
+	if why != tunnel.None && !o.isDetached {
 		o.b.metrics.closedTunnels.WithLabelValues(why.String()).Inc()
 	}
 	o.b.metrics.tunnels.Dec()

@@ -185,7 +185,7 @@ func (s *session) maxIntervalLocked() time.Duration {
 
 // lifetimeLocked is how long the session lives without a connect.
 func (s *session) lifetimeLocked() time.Duration {
-	if s.moved {
+	if s.dismissed {
 		return drainGrace // for messages that are still on their way
 	}
 	return s.interval + s.maxIntervalLocked()

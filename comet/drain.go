@@ -27,12 +27,12 @@ const (
 	// is left for sessions that cannot be drained at once.
 	drainShare = 0.75
 	// drainGrace is how long to wait for the next connect of a client that has none held. A client
-	// that is silent for longer, and has nothing queued, need not be told to move.
+	// that is silent for longer, and has nothing queued, need not be told to handshake.
 	drainGrace = 2 * time.Second
 )
 
 // Drain sends clients to other comets, gracefully and at a limited rate. It returns the number of
-// clients not yet told to move, which is 0 unless ctx ends first. Once Drain is called, handshakes are
+// clients not yet told to handshake, which is 0 unless ctx ends first. Once Drain is called, handshakes are
 // refused with the advice to handshake elsewhere. If the comet takes part in moves (see the package overview), each session
 // that can move does so, and Drain waits for its new comet. Any other is served as usual until it is drained:
 //
@@ -184,9 +184,9 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	switch {
 	case s.drain == drainDone || isBetweenRequests || s.isNewWebSocketClientLocked() || s.hasCalls() || s.isMoving():
 		return nil, false
-	case !s.canMoveWithoutLossLocked():
+	case !s.canDismissWithoutLossLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
-		// client to move.
+		// client to handshake.
 		s.endHeldConnectLocked(outcomeTimeout)
 		return nil, false
 	}
@@ -198,7 +198,7 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 func (s *session) canDrain() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.drain == drainDue && (s.held != nil || s.sock != nil) && s.canMoveWithoutLossLocked() && !s.isNewWebSocketClientLocked()
+	return s.drain == drainDue && (s.held != nil || s.sock != nil) && s.canDismissWithoutLossLocked() && !s.isNewWebSocketClientLocked()
 }
 
 // isNewWebSocketClientLocked reports whether a WebSocket client has only just completed its handshake. A client
@@ -208,20 +208,20 @@ func (s *session) isNewWebSocketClientLocked() bool {
 	return s.sock != nil && s.connects < 2 && time.Since(time.UnixMilli(s.created)) < drainGrace
 }
 
-// drainByReplyLocked reports whether the connect reply being built should tell the client to move. A
+// drainByReplyLocked reports whether the connect reply being built should tell the client to handshake. A
 // WebSocket client is told by the close frame instead, because after a reply it would handshake on the
 // same socket.
 func (s *session) drainByReplyLocked() bool {
-	if s.drain == drainDue && s.sock == nil && s.canMoveWithoutLossLocked() {
+	if s.drain == drainDue && s.sock == nil && s.canDismissWithoutLossLocked() {
 		s.drain = drainDone
 	}
 	return s.drain == drainDone
 }
 
-// canMoveWithoutLossLocked reports whether the client can be told to move without losing messages: none
+// canDismissWithoutLossLocked reports whether the client can be told to handshake without losing messages: none
 // await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
 // that need a connect reply are not sent before a close frame. The result of a running call counts as a message.
-func (s *session) canMoveWithoutLossLocked() bool {
+func (s *session) canDismissWithoutLossLocked() bool {
 	switch {
 	case s.hasCalls():
 		return false
@@ -239,44 +239,44 @@ func (s *session) canMoveWithoutLossLocked() bool {
 func (s *session) checkDrained(now time.Time, overdue bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.drain == drainDue && s.held == nil && s.sock == nil && s.numUndeliveredLocked() == 0 && s.canMoveWithoutLossLocked() && !s.deadline.IsZero() &&
+	if s.drain == drainDue && s.held == nil && s.sock == nil && s.numUndeliveredLocked() == 0 && s.canDismissWithoutLossLocked() && !s.deadline.IsZero() &&
 		(overdue || now.Sub(s.deadline.Add(-s.lifetimeLocked())) > drainGrace) {
 		s.drain = drainDone
 	}
 	return s.drain == drainDone || !s.state.isLive()
 }
 
-// A balancer that drains this comet takes each WebSocket away with a close frame that says so (wsframe.MaskedMoved).
+// A balancer that drains this comet takes each WebSocket away with a close frame that says so (wsframe.MaskedDismissal).
 // Its client will not use the session again. So the close is answered only after all queued messages, and the session
 // ends as in a drain of the comet's own.
 
-// moveGrace is how long a moved socket waits for the results of remote calls. The balancer waits for 5 s.
-const moveGrace = 4 * time.Second
+// dismissalGrace is how long the socket of a dismissed client waits for the results of remote calls. The balancer waits for 5 s.
+const dismissalGrace = 4 * time.Second
 
-// handleMovedClose handles a balancer's "moved" close frame. It returns false if the socket has no client's session to end.
-func (k *socket) handleMovedClose() bool {
+// handleDismissal handles the close frame with which a balancer dismisses a client. It returns false if the socket has no client's session to end.
+func (k *socket) handleDismissal() bool {
 	session := k.currentSession()
-	if session == nil || session.peer || k.moving {
+	if session == nil || session.peer || k.isTakenAway {
 		return false
 	}
-	k.moving = true
-	k.endMovedSession(session, moveGrace)
+	k.isTakenAway = true
+	k.dismissSession(session, dismissalGrace)
 	return true
 }
 
-// endMovedSession sends the session's last messages and closes k. It waits for the results of calls, for at most grace.
-func (k *socket) endMovedSession(session *session, grace time.Duration) {
-	move := sync.OnceFunc(func() {
+// dismissSession sends the session's last messages and closes k. It waits for the results of calls, for at most grace.
+func (k *socket) dismissSession(session *session, grace time.Duration) {
+	dismiss := sync.OnceFunc(func() {
 		session.failCalls()
 		k.srv.unsubscribeAll(session)
 		if !session.flushAndCloseSocket(k) {
 			k.close(wsframe.GoingAway, "")
 		}
 	})
-	late := time.AfterFunc(grace, move)
+	late := time.AfterFunc(grace, dismiss)
 	session.afterCalls(func() {
 		late.Stop()
-		move()
+		dismiss()
 	})
 }
 
@@ -284,7 +284,7 @@ func (k *socket) endMovedSession(session *session, grace time.Duration) {
 func (s *session) flushAndCloseSocket(k *socket) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.drain, s.moved = drainDone, true
+	s.drain, s.dismissed = drainDone, true
 	s.endHeldConnectLocked(outcomeLeaving)
 	if s.sock != k || !s.state.isLive() {
 		return false
@@ -301,15 +301,15 @@ func (s *session) flushAndCloseSocket(k *socket) bool {
 	return true
 }
 
-// closeIfSentLocked closes the socket of a moved session once its last message is written.
+// closeIfSentLocked closes the socket of a dismissed session once its last message is written.
 func (s *session) closeIfSentLocked() {
-	if s.moved && s.sock != nil && s.mailbox.Idle() && (s.connectOnly || s.mailbox.Queued() == 0) {
+	if s.dismissed && s.sock != nil && s.mailbox.Idle() && (s.connectOnly || s.mailbox.Queued() == 0) {
 		s.sock.close(wsframe.GoingAway, "")
 	}
 }
 
 const (
-	// stepBackDrain limits the time in which StepBack moves clients before checks fail.
+	// stepBackDrain limits the time in which StepBack dismisses clients before checks fail.
 	stepBackDrain = 5 * time.Second
 	// stepBackSweep is how often it looks for sessions whose handshake was under way when it began.
 	stepBackSweep = time.Second
@@ -318,13 +318,14 @@ const (
 // stepBackState is the state of a comet during StepBack.
 type stepBackState struct {
 	why     func() string
-	drained atomic.Bool // the clients have been moved, or their time is up
+	drained atomic.Bool // the clients have been dismissed, or their time is up
 }
 
 // StepBack takes the comet out of service until ctx ends, and returns then. An *oort.Cloud calls it while the comet is
 // cut off from the others or from the store. Calls must not overlap.
 //
-// Handshakes are refused and clients are moved as by [Server.Drain]. After that, at the latest after 5 s, health checks
+// Handshakes are refused and clients are told to handshake elsewhere. No session moves, because that needs the links.
+// After that, at the latest after 5 s, health checks
 // get the status 503 with the line that why returns. They do not fail earlier, because a balancer takes the clients off
 // a failed comet without their queued messages. Other comets and local sessions are served throughout.
 func (s *Server) StepBack(ctx context.Context, why func() string) {
@@ -332,16 +333,16 @@ func (s *Server) StepBack(ctx context.Context, why func() string) {
 	s.steppedBack.Store(a)
 	defer s.steppedBack.Store(nil)
 	for ctx.Err() == nil {
-		moving, cancel := context.WithTimeout(ctx, stepBackDrain)
-		s.drainAll(moving, slices.DeleteFunc(s.sessions.clientSessions(), (*session).toldToMove), nil)
+		dismissing, cancel := context.WithTimeout(ctx, stepBackDrain)
+		s.drainAll(dismissing, slices.DeleteFunc(s.sessions.clientSessions(), (*session).isDismissed), nil)
 		cancel()
 		a.drained.Store(true)
 		sleep.For(ctx, stepBackSweep)
 	}
 }
 
-// toldToMove reports whether the session's drain is done.
-func (s *session) toldToMove() bool {
+// isDismissed reports whether the session's drain is done.
+func (s *session) isDismissed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.drain == drainDone

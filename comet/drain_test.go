@@ -373,7 +373,7 @@ func TestMovedClientGetsItsQueue(t *testing.T) {
 				for i := range queued {
 					publish(f, publisher, "/a", strconv.Quote("m"+strconv.Itoa(i)+" "+strings.Repeat("x", c.size)))
 				}
-				client.NetConn().Write(wsframe.MaskedMoved())
+				client.NetConn().Write(wsframe.MaskedDismissal())
 				client.SetReadDeadline(deadline(t))
 				got := 0
 				for {

@@ -194,11 +194,11 @@ func (k *socket) handleReleaseOrder(text []byte) bool {
 		k.close(wsframe.GoingAway, "")
 		return true
 	}
-	if !k.moving {
-		k.moving = true
+	if !k.isTakenAway {
+		k.isTakenAway = true
 		k.srv.callbacks.Go(func() {
 			if !m.release(k.srv.life, session, func() {}) {
-				k.endMovedSession(session, moveGrace-drainGrace)
+				k.dismissSession(session, dismissalGrace-drainGrace)
 			}
 		})
 	}

@@ -54,7 +54,7 @@ type session struct {
 	// (CometD's metaConnectDeliverOnly).
 	connectOnly    bool
 	drain          drainState // while the comet drains
-	moved          bool       // a balancer has taken the client away; see flushAndCloseSocket
+	dismissed      bool       // a balancer has taken the client away; see flushAndCloseSocket
 	cut            bool       // ended by a full queue; the client must handshake again
 	ackedInDrain   bool       // a counting client has acknowledged over its present socket since its drain began
 	viaBalancer    bool       // its last request came through a balancer that can follow a move

@@ -159,7 +159,7 @@ func (s *session) endLease(n int) {
 func (s *session) extendWhileReplyWaits(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	isWaitingForConnect := !s.deadline.IsZero() && s.drain != drainDone && !s.moved
+	isWaitingForConnect := !s.deadline.IsZero() && s.drain != drainDone && !s.dismissed
 	if !isWaitingForConnect || s.sock == nil {
 		return
 	}
@@ -175,7 +175,7 @@ const maxReadingTime = time.Minute
 // readingTimeLocked returns how long the client may need for what its socket has been sent since its last connect, at the
 // slowest rate that the write timeout allows. Megabytes may wait in the buffers of the kernel and of proxies.
 func (s *session) readingTimeLocked() time.Duration {
-	if s.sock == nil || s.moved {
+	if s.sock == nil || s.dismissed {
 		return 0
 	}
 	chunks := s.sock.sentSinceConnect.Load() / writeChunk

@@ -61,7 +61,7 @@ type socket struct {
 	burst          *subscribeBurst // nil unless the latest frames were subscribes
 	resetCheckedAt time.Time       // when the connection was last found not to be reset
 	hadSession     bool            // it has served a session, so what its upgrade says may be out of date
-	moving         bool            // see handleMovedClose
+	isTakenAway    bool            // a balancer has ordered the release or dismissal of its session
 	handshakes     int             // how many have come, up to freeHandshakes
 
 	sentSinceConnect atomic.Int64 // bytes; see session.readingTimeLocked

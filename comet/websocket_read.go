@@ -197,7 +197,7 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 			session.handleReceipt(string(got.Payload))
 		}
 	case wsframe.OpClose:
-		if wsframe.IsMoved(got.Payload) && k.handleMovedClose() {
+		if wsframe.IsDismissal(got.Payload) && k.handleDismissal() {
 			return
 		}
 		code := wsframe.CodeOf(got.Payload)

@@ -126,11 +126,11 @@ func (k *socket) loadReplies(f *inFlightWrite) bool {
 // session has moved on, its messages are returned to it. A partly written frame is finished first,
 // unless the socket was retired.
 func (k *socket) mayWrite(f *inFlightWrite) bool {
-	aborting, moved, retired := k.writeState(f)
+	aborting, superseded, retired := k.writeState(f)
 	switch {
 	case aborting:
 		return false
-	case !moved || !f.leased || f.finishFrame:
+	case !superseded || !f.leased || f.finishFrame:
 		return true
 	case f.off == 0 || len(f.head) > 0:
 		f.endLease()
@@ -144,7 +144,7 @@ func (k *socket) mayWrite(f *inFlightWrite) bool {
 
 // writeState returns the conditions that can stop a write. It also sets a blocking writer's deadline,
 // which a later interruptWriteLocked moves into the past.
-func (k *socket) writeState(f *inFlightWrite) (aborting, moved, retired bool) {
+func (k *socket) writeState(f *inFlightWrite) (aborting, superseded, retired bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.polled == nil && !k.aborting {

@@ -87,7 +87,7 @@ func TestMovedSocketGetsResultsOrFailures(t *testing.T) {
 		ann, s := a.login(hello), a.dial()
 		a.answers(200, isAnn, 3*time.Second)
 		s.say(ann.call(20), succeeded)
-		s.NetConn().Write(wsframe.MaskedMoved())
+		s.NetConn().Write(wsframe.MaskedDismissal())
 		if got := s.rest(); strings.Count(got, result) != 8 || strings.Count(got, `"timeout"`) != 12 {
 			a.t.Errorf("the client got %s", got)
 		}

@@ -31,7 +31,7 @@ func TestTrialTakesNoBrowserFromAnotherServer(t *testing.T) {
 			{Handshake: true, Login: boundTo(well)},
 			{Handshake: true, Login: Login{Route: "well", HasCookies: true}},
 			{Handshake: true, Cookie: sticky.NewCookie(well.NameTag)},
-			{Upgrade: true, Movable: true, Rehandshake: true},
+			{Upgrade: true, CanReattach: true, Rehandshake: true},
 		} {
 			if b.getsTrial(keys) {
 				t.Errorf("%+v was used for a trial", keys)

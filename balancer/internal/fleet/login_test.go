@@ -24,8 +24,8 @@ var requestsOfAUser = map[string]RoutingKeys{
 	"page":                   {Kind: KindAppRequest, Browser: true},
 	"script's request":       {Kind: KindAppRequest},
 	"handshake":              {Handshake: true},
-	"upgrade":                {Upgrade: true, Movable: true},
-	"WebSocket that moves":   {Upgrade: true, Movable: true, Rehandshake: true},
+	"upgrade":                {Upgrade: true, CanReattach: true},
+	"WebSocket that moves":   {Upgrade: true, CanReattach: true, Rehandshake: true},
 	"poll of an old session": {ClientID: "old", Cookie: untagged},
 }
 

@@ -41,7 +41,7 @@ func (f *Fleet) PlaceMovedSession(r *RoutingKeys, asked []*Comet) *Comet {
 		return loginServer
 	}
 	var chosen *Comet
-	if browser := f.BrowserID(r.Cookie); browser != "" && !r.Movable {
+	if browser := f.BrowserID(r.Cookie); browser != "" && !r.CanReattach {
 		chosen = chooseByHashAmong(comets, rendezvous.Hash(browser), o.sessionRank)
 	} else {
 		chosen = pickLessLoaded(comets, &o)

@@ -15,7 +15,7 @@ import (
 // client's next one may also lack it, and a handshake from Faye's client, which has already opened such a
 // socket and will use it afterwards.
 func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
-	found := r.Kind == KindBayeux && r.Upgrade && r.Movable && canFindSession(s, &o)
+	found := r.Kind == KindBayeux && r.Upgrade && r.CanReattach && canFindSession(s, &o)
 	byLoad := !o.keys.IP || found
 	if r.Kind == KindBayeux && r.Handshake && !r.Upgrade {
 		switch o.place {

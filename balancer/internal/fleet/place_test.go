@@ -126,7 +126,7 @@ func TestWebSocketsOfSecureCometsGoByLoad(t *testing.T) {
 	for secure, want := range map[bool]Reason{false: ReasonPlacedLoad, true: ReasonPlacedLoad} {
 		cs := gossiping(3)
 		cs[1].Secure = secure
-		d := route(&RoutingKeys{Upgrade: true, Movable: true, IP: testIP(1)}, testSnapshot(cs...), testOptions(1))
+		d := route(&RoutingKeys{Upgrade: true, CanReattach: true, IP: testIP(1)}, testSnapshot(cs...), testOptions(1))
 		if d.Comet == nil || d.Reason != want {
 			t.Errorf("a comet speaks TLS: %v; placed by %s, want %s", secure, d.Reason, want)
 		}

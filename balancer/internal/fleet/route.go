@@ -26,7 +26,7 @@ type RoutingKeys struct {
 	Kind           Kind
 	API            bool       // only a comet that offers the HTTP API can serve it
 	Upgrade        bool       // to WebSocket
-	Movable        bool       // the WebSocket can switch comets once its client names its session
+	CanReattach    bool       // the WebSocket can switch comets once its client names its session
 	Rehandshake    bool       // the WebSocket has lost its comet, and its client is about to handshake
 	Handshake      bool       // holds a /meta/handshake
 	Faye           bool       // the handshake is from Faye's client

@@ -320,7 +320,7 @@ func TestGoroutineDriverForwardsAllOfALateComet(t *testing.T) {
 	})
 }
 
-// A tunnel that goroutines carry has no Mover, and its client is owed the queued messages all the same.
+// A tunnel that goroutines carry has no Reattacher, and its client is owed the queued messages all the same.
 func TestGoroutineDriverTellsADrainingCometThatItsClientMoves(t *testing.T) {
 	everyKind(t, func(t *testing.T, k kind) {
 		for _, why := range []CloseReason{Draining, Stopping} {

@@ -96,7 +96,7 @@ func expectCloseFrame(t *testing.T, comet io.Reader, why CloseReason) {
 			t.Fatal(err)
 		}
 	}
-	if m.Op != wsframe.OpClose || wsframe.CodeOf(m.Payload) != wsframe.GoingAway || wsframe.IsMoved(m.Payload) != (why == Draining) {
+	if m.Op != wsframe.OpClose || wsframe.CodeOf(m.Payload) != wsframe.GoingAway || wsframe.IsDismissal(m.Payload) != (why == Draining) {
 		t.Fatalf("%v: the comet gets opcode %d with %q", why, m.Op, m.Payload)
 	}
 }

@@ -24,7 +24,7 @@ const (
 	Stay Ruling = iota
 	// Pass means that the comet gets them.
 	Pass
-	// Leave means that the Mover takes them and the client to another comet. That is possible only if mayLeave.
+	// Leave means that the Reattacher takes them and the client to another comet. That is possible only if mayLeave.
 	Leave
 	// Refuse means that the tunnel ends as [Refused].
 	Refuse
@@ -54,7 +54,7 @@ func (r *relay) holdsBack(p []byte) bool {
 // reviewHeld acts on the ruling about the bytes that wait. It reports whether the tunnel is still open.
 func (r *relay) reviewHeld() bool {
 	p := r.held.bytes
-	ruling, frames := r.held.Review(p, r.mover != nil && r.canSwitchComet())
+	ruling, frames := r.held.Review(p, r.reattacher != nil && r.canSwitchComet())
 	if ruling == Stay {
 		return true
 	}
@@ -72,7 +72,7 @@ func (r *relay) reviewHeld() bool {
 
 // refuseClient ends the tunnel after the given replies.
 func (r *relay) refuseClient(frames []byte) bool {
-	r.cannotMove = true
+	r.cannotDetach = true
 	r.reason.CompareAndSwap(uint32(None), uint32(Refused))
 	if r.clientFrames.AtFrameBoundary() && r.up.backlog == nil {
 		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // This is a courtesy, which the close may cut off.

@@ -16,9 +16,9 @@ type Sides struct {
 	ClientSocket, CometSocket eventloop.Conn
 	// The TLS connections over these sockets, or nil for plain TCP.
 	ClientTLS, CometTLS *eventloop.TLS
-	// Mover lets the client continue with another comet. If it is nil, the client's WebSocket ends with
+	// Reattacher lets the client continue with another comet. If it is nil, the client's WebSocket ends with
 	// the tunnel. It is used only if a loop carries the tunnel.
-	Mover Mover
+	Reattacher Reattacher
 
 	// Release gives up Comet. It is called at the end.
 	Release func()
@@ -64,7 +64,7 @@ func (o *Opening) Start(loops *eventloop.Loops, begun Preamble) {
 // startIn moves the tunnel into l, and runs in l's goroutine. If the system lacks the resources for
 // that, it falls back to goroutines.
 func (o *Opening) startIn(l *eventloop.Loop, begun Preamble) {
-	t := &loopDriver{relay: relay{Tunnel: o.Tunnel, mover: o.sides.Mover}, loop: l}
+	t := &loopDriver{relay: relay{Tunnel: o.Tunnel, reattacher: o.sides.Reattacher}, loop: l}
 	if l.Adopt(&t.comet, o.sides.CometSocket, t) != nil {
 		startGoroutines(o.Tunnel, o.sides.Client, o.sides.Comet, begun)
 		return

@@ -66,7 +66,7 @@ func (r CloseReason) closeCode() wsframe.Code {
 // session, even if its WebSocket is closed, so the comet is asked for what is queued.
 func (r CloseReason) cometCloseFrame() []byte {
 	if r == Draining {
-		return wsframe.MaskedMoved()
+		return wsframe.MaskedDismissal()
 	}
 	return wsframe.MaskedClose(wsframe.GoingAway)
 }

@@ -52,7 +52,7 @@ type driver interface {
 type relay struct {
 	// Fixed after construction.
 	*Tunnel
-	mover Mover // nil: the client cannot move to another comet
+	reattacher Reattacher // nil: the client cannot move to another comet
 
 	// Owned by the driver.
 	down, up                  stream           // from comet to client, and back
@@ -63,8 +63,8 @@ type relay struct {
 	overdue                   bool             // the comet did not answer in time
 	finalSent                 bool             // the client's final frames are written or buffered
 	cometHealthy              bool             // the reason for closing is one that leaves the comet healthy
-	moving                    bool             // the client goes to the mover once its buffer is flushed
-	cannotMove                bool             // the client will not continue without the comet
+	detaching                 bool             // the client goes to the reattacher once its buffer is flushed
+	cannotDetach              bool             // the client will not continue without the comet
 	closeStart                [3]byte          // the start of the comet's close frame, until its code has arrived
 	closeLen                  uint8            // bytes in closeStart
 	finished                  bool
@@ -107,7 +107,7 @@ func (s *stream) dropBacklog() {
 // by CloseNow or CloseGracefully.
 func (r *relay) start(begun Preamble) {
 	defer panicguard.RecoverMarked(r.handlePanic)
-	if r.mover != nil {
+	if r.reattacher != nil {
 		// The comet's first frame may be a close frame, which the client is to survive.
 		if r.write(&r.down, begun.Answer) && r.forwardFromClient(begun.Early) && r.forward(&r.down, begun.Frames) {
 			r.applyPendingClose()
@@ -170,7 +170,7 @@ func (r *relay) destination(d *stream) side {
 // pump forwards the available data, until its source's turn is over. It reports whether the tunnel is still open.
 func (r *relay) pump(d *stream) bool {
 	from := r.destination(d).other()
-	for d.mayRead && d.backlog == nil && !d.atEOF && !r.finished && !r.moving {
+	for d.mayRead && d.backlog == nil && !d.atEOF && !r.finished && !r.detaching {
 		if d == &r.up && d.hungUp {
 			r.dropHeld() // Nobody is left to get the reply.
 		}
@@ -214,7 +214,7 @@ func (r *relay) forward(d *stream, p []byte) bool {
 		return r.closeIfBothEnded()
 	case r.finalSent:
 		return true
-	case r.late != nil || r.mover != nil:
+	case r.late != nil || r.reattacher != nil:
 		return r.forwardUntilClose(p)
 	}
 	r.owner.OnCometData()
@@ -230,8 +230,8 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 	}
 	mayLeave := r.canSwitchComet()
 	n, messages, found := r.cometFrames.FeedUntilClose(p)
-	if r.mover != nil {
-		v := r.mover.FromComet(p[:n], mayLeave)
+	if r.reattacher != nil {
+		v := r.reattacher.FromComet(p[:n], mayLeave)
 		r.asLoopDriver().comet.Spend(v.Work)
 		if v.Leaves {
 			return r.redirectClient()
@@ -262,7 +262,7 @@ func (r *relay) forwardToComet(p []byte) bool {
 		r.countMessages(r.clientFrames.Feed(p))
 		return r.write(&r.up, p)
 	}
-	if r.mover != nil && !r.closing { // p may hold the connect that the close has waited for
+	if r.reattacher != nil && !r.closing { // p may hold the connect that the close has waited for
 		r.countMessages(r.clientFrames.Feed(p))
 		return r.write(&r.up, p) && r.applyPendingClose()
 	}
@@ -320,7 +320,7 @@ func (r *relay) flush(d *stream) bool {
 		r.setAnswerTimeout()
 	}
 	switch {
-	case d == &r.down && r.moving:
+	case d == &r.down && r.detaching:
 		return r.releaseClient()
 	case d == &r.down && r.finalSent:
 		return r.halfCloseClient()

@@ -34,7 +34,7 @@ func (r *relay) applyPendingClose() bool {
 
 // advanceClose advances the graceful close as far as is possible now.
 func (r *relay) advanceClose() {
-	if !r.closing && r.canAdviseHandshake() && r.mover.AwaitsConnect() {
+	if !r.closing && r.canAdviseHandshake() && r.reattacher.AwaitsConnect() {
 		return
 	}
 	r.sendCloseToComet()
@@ -136,10 +136,10 @@ func (r *relay) readLateMessages() bool {
 // endClientStream ends the stream to the client, with a close frame if the stream is at a frame boundary. A
 // healthy comet that was not sent a close frame still gets the client's data in flight.
 func (r *relay) endClientStream() bool {
-	if r.tryMove(0) {
+	if r.tryDetach(0) {
 		return !r.finished
 	}
-	r.cannotMove = true
+	r.cannotDetach = true
 	r.dropHeld()
 	if !r.readLateMessages() {
 		return true

@@ -233,9 +233,9 @@ func TestPanicEndsItsTunnel(t *testing.T) {
 	})
 }
 
-// costlyMover is a mover for which every call is a whole turn's work. The tunnel calls none of its other methods here.
+// costlyMover is a reattacher for which every call is a whole turn's work. The tunnel calls none of its other methods here.
 type costlyMover struct {
-	Mover
+	Reattacher
 	calls int
 }
 
@@ -249,20 +249,20 @@ func (m *costlyMover) FromComet([]byte, bool) Verdict {
 	return Verdict{Work: eventloop.Turn}
 }
 
-// What the mover does counts against the turn of the side whose bytes it reads.
+// What the reattacher does counts against the turn of the side whose bytes it reads.
 func TestWorkOfTheMoverEndsTheTurn(t *testing.T) {
 	t.Parallel()
-	h, mover := plain.tunnelWithBuffers(t, long, 0), new(costlyMover)
+	h, reattacher := plain.tunnelWithBuffers(t, long, 0), new(costlyMover)
 	up, down := wsframetest.Frame(2, true, make([]byte, 2*chunk.Size), true), wsframetest.Frame(2, true, make([]byte, 2*chunk.Size), false)
 	h.do(func() {
-		h.l.mover = mover
+		h.l.reattacher = reattacher
 		h.clientSends(up)
 		h.comet.Write(down)
 		h.awaitReadable(&h.l.comet, len(down))
 		h.l.Ready(&h.l.client, eventloop.Readable)
 		h.l.Ready(&h.l.comet, eventloop.Readable)
-		if mover.calls != 2 {
-			t.Errorf("%d calls in one round, want one for each side", mover.calls)
+		if reattacher.calls != 2 {
+			t.Errorf("%d calls in one round, want one for each side", reattacher.calls)
 		}
 	})
 	h.expectBytes(h.comet, up)

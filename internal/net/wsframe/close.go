@@ -64,14 +64,14 @@ func MaskedClose(code Code) []byte {
 // movedReason is the reason in the close frame with which a balancer tells a comet that it moves the client.
 const movedReason = "moved"
 
-// MaskedMoved is the close frame that asks a comet to send what is queued for the client, and then to end its session.
+// MaskedDismissal is the close frame that asks a comet to send what is queued for the client, and then to end its session.
 // Servers other than Halley's take it for an ordinary one.
-func MaskedMoved() []byte {
+func MaskedDismissal() []byte {
 	return AppendMasked(nil, Fin|OpClose, rand.Uint32(), ClosePayload(GoingAway, movedReason))
 }
 
-// IsMoved reports whether payload is that of [MaskedMoved].
-func IsMoved(payload []byte) bool {
+// IsDismissal reports whether payload is that of [MaskedDismissal].
+func IsDismissal(payload []byte) bool {
 	return CodeOf(payload) == GoingAway && string(payload[2:]) == movedReason
 }
 

@@ -7,10 +7,10 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
-// Mover watches a tunnel's traffic, so that the client can continue with another comet on the same
+// Reattacher watches a tunnel's traffic, so that the client can continue with another comet on the same
 // WebSocket. The tunnel's loop calls the methods, which must not block. Tunnels carried by goroutines
-// do not use a Mover.
-type Mover interface {
+// do not use a Reattacher.
+type Reattacher interface {
 	// FromClient receives bytes from the client. The client leaves this tunnel if it belongs to another comet.
 	FromClient(p []byte, now time.Time, mayLeave bool) Verdict
 	// FromComet receives bytes from the comet. The client leaves this tunnel if they refuse it and another comet would
@@ -19,11 +19,11 @@ type Mover interface {
 	// AwaitsConnect reports whether the comet may be keeping messages until the client's next /meta/connect. A drain
 	// waits for that connect.
 	AwaitsConnect() bool
-	// TryMove reports whether the client can continue after the tunnel ends, and returns the frames to
+	// TryDetach reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
-	// or 0 if there was no close frame. Once TryMove has returned true, it is not called again, and the mover
+	// or 0 if there was no close frame. Once TryDetach has returned true, it is not called again, and the reattacher
 	// is responsible for any close frame.
-	TryMove(why CloseReason, code wsframe.Code) (last []byte, ok bool)
+	TryDetach(why CloseReason, code wsframe.Code) (last []byte, ok bool)
 	// Pong returns the frame that a client that leaves is owed for a ping, if any.
 	Pong() []byte
 	// TakeClient takes over the connection of a client that continues, and the bytes that were read from it and not given
@@ -31,7 +31,7 @@ type Mover interface {
 	TakeClient(client eventloop.Conn, unread []byte)
 }
 
-// Verdict is a Mover's decision about some bytes.
+// Verdict is a Reattacher's decision about some bytes.
 type Verdict struct {
 	Leaves bool // the client leaves this tunnel, which is possible only if mayLeave
 	Work   int  // counts against the turn of the socket that the bytes came from
@@ -64,7 +64,7 @@ func closeReasonOf(p []byte) []byte {
 	return wsframe.ReasonOf(p[header : header+int(p[1])])
 }
 
-// asLoopDriver returns the driver of a relay that has a mover.
+// asLoopDriver returns the driver of a relay that has a reattacher.
 func (r *relay) asLoopDriver() *loopDriver { return r.driver.(*loopDriver) }
 
 // handleCometClose handles the comet's own close frame at the start of p.
@@ -74,7 +74,7 @@ func (r *relay) handleCometClose(p []byte) bool {
 	case !ok:
 		r.closeLen = uint8(copy(r.closeStart[:], p))
 		return true
-	case r.tryMove(code):
+	case r.tryDetach(code):
 		return !r.finished
 	}
 	r.cometFrames.Feed(p)
@@ -82,19 +82,21 @@ func (r *relay) handleCometClose(p []byte) bool {
 }
 
 // canAdviseHandshake reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
-func (r *relay) canAdviseHandshake() bool { return r.mover != nil && r.GracefulReason() == Draining }
+func (r *relay) canAdviseHandshake() bool {
+	return r.reattacher != nil && r.GracefulReason() == Draining
+}
 
 // isClientReadPaused reports whether the client's bytes are left in its socket. They wait there behind bytes that are held back,
 // or for the last message of a draining comet that has been sent a close frame.
 func (r *relay) isClientReadPaused() bool {
-	awaitsLastMessage := r.late != nil && !r.cannotMove && r.canAdviseHandshake()
+	awaitsLastMessage := r.late != nil && !r.cannotDetach && r.canAdviseHandshake()
 	return r.held != nil || awaitsLastMessage
 }
 
-// forwardFromClient forwards bytes from the client, through the mover if there is one.
+// forwardFromClient forwards bytes from the client, through the reattacher if there is one.
 func (r *relay) forwardFromClient(p []byte) bool {
-	if r.mover != nil {
-		v := r.mover.FromClient(p, r.driver.now(), r.canSwitchComet())
+	if r.reattacher != nil {
+		v := r.reattacher.FromClient(p, r.driver.now(), r.canSwitchComet())
 		client := &r.asLoopDriver().client
 		client.Spend(v.Work)
 		client.PushBack(v.Later)
@@ -108,7 +110,7 @@ func (r *relay) forwardFromClient(p []byte) bool {
 
 // canSwitchComet reports whether another comet could take over the stream to the client now.
 func (r *relay) canSwitchComet() bool {
-	return !r.cannotMove && !r.up.atEOF && r.cometFrames.AtMessageBoundary()
+	return !r.cannotDetach && !r.up.atEOF && r.cometFrames.AtMessageBoundary()
 }
 
 // redirectClient takes the client from a comet at which it has no session.
@@ -116,30 +118,30 @@ func (r *relay) redirectClient() bool {
 	if r.late == nil {
 		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
 	}
-	return r.startMove(nil)
+	return r.startDetach(nil)
 }
 
-// tryMove lets the client continue without this comet, and reports whether that was possible.
-func (r *relay) tryMove(code wsframe.Code) bool {
-	if r.mover == nil || r.finalSent || r.clientFrames.Closed() || !r.canSwitchComet() {
+// tryDetach lets the client continue without this comet, and reports whether that was possible.
+func (r *relay) tryDetach(code wsframe.Code) bool {
+	if r.reattacher == nil || r.finalSent || r.clientFrames.Closed() || !r.canSwitchComet() {
 		return false
 	}
 	why := r.closeReason()
 	if why == None {
 		why = r.GracefulReason()
 	}
-	last, ok := r.mover.TryMove(why, code)
+	last, ok := r.reattacher.TryDetach(why, code)
 	if ok {
-		r.startMove(last)
+		r.startDetach(last)
 	}
 	return ok
 }
 
-// startMove closes the comet's side, and releases the client once all its data is written.
-func (r *relay) startMove(last []byte) bool {
-	r.finalSent, r.moving = true, true
+// startDetach closes the comet's side, and releases the client once all its data is written.
+func (r *relay) startDetach(last []byte) bool {
+	r.finalSent, r.detaching = true, true
 	r.closeComet()
-	if !r.write(&r.down, append(r.mover.Pong(), last...)) {
+	if !r.write(&r.down, append(r.reattacher.Pong(), last...)) {
 		return false
 	}
 	if r.down.backlog != nil {
@@ -149,12 +151,12 @@ func (r *relay) startMove(last []byte) bool {
 	return r.releaseClient()
 }
 
-// releaseClient hands the client to the mover, after all its data is written.
+// releaseClient hands the client to the reattacher, after all its data is written.
 func (r *relay) releaseClient() bool {
 	socket := &r.asLoopDriver().client
 	unread := socket.TakeBack()
 	if client := socket.ReleaseBare(); client != nil {
-		r.mover.TakeClient(client, unread)
+		r.reattacher.TakeClient(client, unread)
 	}
 	r.closeBoth()
 	return false

@@ -25,14 +25,14 @@ import (
 
 // This file takes a WebSocket from one comet to the next.
 
-// TryMove implements tunnel.Mover.
-func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []byte, ok bool) {
-	s.prepareMove()
+// TryDetach implements tunnel.Reattacher.
+func (s *webSocket) TryDetach(why tunnel.CloseReason, code wsframe.Code) (last []byte, ok bool) {
+	s.prepareReattach()
 	if why == tunnel.None {
 		s.owner.endHandshakeByClose(code)
 		s.noteCloseByServer(code)
 	}
-	if code == wsframe.PolicyViolation && s.hasSavedHandshake() && len(s.moving.formerComets) > 0 {
+	if code == wsframe.PolicyViolation && s.hasSavedHandshake() && len(s.reattach.formerComets) > 0 {
 		s.renewTicket()
 	}
 	now := time.Now()
@@ -42,7 +42,7 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 		return nil, false
 	}
 	isPlanned := s.owner.absence != ""
-	if !repeats && !isPlanned && !s.moving.moves.allow(now) {
+	if !repeats && !isPlanned && !s.reattach.losses.allow(now) {
 		return nil, false
 	}
 	resumes := isPlanned || s.b.live.sharesSessions(s.owner.comet)
@@ -53,9 +53,9 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 		return nil, false
 	}
 	s.noteTrail()
-	s.moving.formerComets = append(s.moving.formerComets, s.owner.comet.Incarnation())
-	if len(s.moving.formerComets) > maxSocketMoves {
-		s.moving.formerComets = s.moving.formerComets[1:]
+	s.reattach.formerComets = append(s.reattach.formerComets, s.owner.comet.Incarnation())
+	if len(s.reattach.formerComets) > maxSocketLosses {
+		s.reattach.formerComets = s.reattach.formerComets[1:]
 	}
 	s.firstFrames = nil // dialogue still has any incomplete message
 	if !repeats {
@@ -68,37 +68,37 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	}
 	if repeats { // the next comet answers the handshake, and there is no session to lose
 		s.redirects++
-		s.b.countMovedSocket(moveReasonOf(why))
+		s.b.countReattach(reattachReasonOf(why))
 		s.replyForLostComet()
 		return nil, true
 	}
 	if why == tunnel.None && s.needsProbe(code, now) {
-		s.moving.doubt = &doubtfulEnd{comet: s.owner.comet, code: code, opened: s.owner.began, ended: now}
+		s.reattach.doubt = &doubtfulEnd{comet: s.owner.comet, code: code, opened: s.owner.began, ended: now}
 		return nil, true
 	}
-	if s.moving.trail.absence != "" {
-		s.b.countMovedSocket(movedWithSession)
+	if s.reattach.trail.absence != "" {
+		s.b.countReattach(reattachWithSession)
 	} else {
-		s.b.countMovedSocket(moveReasonOf(why))
+		s.b.countReattach(reattachReasonOf(why))
 	}
 	return s.replyForLostComet(), true
 }
 
 // noteTrail keeps what the comet has said of the session when it closed the tunnel.
 func (s *webSocket) noteTrail() {
-	s.moving.trail = trail{absence: s.owner.absence, at: s.owner.comet}
+	s.reattach.trail = trail{absence: s.owner.absence, at: s.owner.comet}
 	switch s.owner.absence {
 	case movewire.Departed:
-		s.moving.trail.absence = movewire.Released
-		s.moving.departed = s.session
+		s.reattach.trail.absence = movewire.Released
+		s.reattach.departed = s.session
 	case "":
-		s.moving.departed = ""
+		s.reattach.departed = ""
 	case movewire.Released, movewire.Unknown: // the session may have moved again before the client's next message
 	}
 }
 
 // replyForLostComet returns the replies to the messages that the comet has left unanswered, and forgets those messages.
-// TryMove has made sure that the replies can be given.
+// TryDetach has made sure that the replies can be given.
 func (s *webSocket) replyForLostComet() []byte {
 	replyTo := reply.LostUnanswered
 	if s.state == socketResuming {
@@ -112,31 +112,31 @@ func (s *webSocket) replyForLostComet() []byte {
 // rebalancing, its cookie would lead that back to the comet that it has left.
 func (s *webSocket) renewTicket() {
 	ro := s.b.drains.rebalancer.round.Load()
-	if ro == nil || s.moving.browser == 0 {
+	if ro == nil || s.reattach.browser == 0 {
 		return
 	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
 	if len(ro.tickets) < maxTickets {
-		ro.tickets = append(ro.tickets, moveTicket{to: s.owner.comet.Current(), browser: s.moving.browser, issued: time.Now()})
+		ro.tickets = append(ro.tickets, moveTicket{to: s.owner.comet.Current(), browser: s.reattach.browser, issued: time.Now()})
 	}
 }
 
 // Reasons for which a WebSocket goes on with another comet, beside those of tunnel.CloseReason.
 const (
-	movedEnded       = "comet_ended"  // the comet has ended its connection
-	movedSession     = "session"      // the client's session is on another comet
-	movedWithSession = "with_session" // the comet has released the session, which goes on at another
-	movedDenied      = "denied"       // the comet has denied the handshake, because it is leaving or full
-	movedAvoided     = "avoided"      // the client sends a handshake, and the comet fails those
+	reattachEnded       = "comet_ended"  // the comet has ended its connection
+	reattachSession     = "session"      // the client's session is on another comet
+	reattachWithSession = "with_session" // the comet has released the session, which goes on at another
+	reattachDenied      = "denied"       // the comet has denied the handshake, because it is leaving or full
+	reattachAvoided     = "avoided"      // the client sends a handshake, and the comet fails those
 )
 
-func (b *Balancer) countMovedSocket(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }
+func (b *Balancer) countReattach(why string) { b.metrics.reattachedSockets.WithLabelValues(why).Inc() }
 
-// moveReasonOf returns the reason for the move that follows the end of a tunnel.
-func moveReasonOf(why tunnel.CloseReason) string {
+// reattachReasonOf returns the reason for the move that follows the end of a tunnel.
+func reattachReasonOf(why tunnel.CloseReason) string {
 	if why == tunnel.None {
-		return movedEnded
+		return reattachEnded
 	}
 	return why.String()
 }
@@ -159,15 +159,15 @@ func (s *webSocket) mayBeCometLoss(why tunnel.CloseReason, code wsframe.Code) bo
 	return false
 }
 
-// AwaitsConnect implements tunnel.Mover.
+// AwaitsConnect implements tunnel.Reattacher.
 func (s *webSocket) AwaitsConnect() bool { return s.dialogue.AwaitsConnect() }
 
-// Pong implements tunnel.Mover.
+// Pong implements tunnel.Reattacher.
 func (s *webSocket) Pong() []byte { return s.dialogue.Pong() }
 
-// TakeClient implements tunnel.Mover.
+// TakeClient implements tunnel.Reattacher.
 func (s *webSocket) TakeClient(client eventloop.Conn, unread []byte) {
-	s.owner.clientMoved = true
+	s.owner.isDetached = true
 	at := clientSocket{Conn: client, slot: s.owner.slot.retain(), proxiedAddr: s.proxiedAddr, tls: s.tls, detached: s, unread: unread}
 	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
@@ -179,14 +179,14 @@ func (s *webSocket) TakeClient(client eventloop.Conn, unread []byte) {
 		at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Restart), true
 		s.b.fast.adoptDetachedSocket(at)
 	case s.state == socketWithoutSession && firstFrames != nil: // its present comet would refuse a subscribe of Faye's, too
-		s.b.countMovedSocket(movedSession)
+		s.b.countReattach(reattachSession)
 		s.dialogue.Reset()
 		at.unread = slices.Concat(firstFrames, unread)
 		s.b.fast.adoptDetachedSocket(at)
 	case s.state == socketRedirected:
-		s.b.countMovedSocket(movedSession)
-		s.moving.waitingFrames = firstFrames
-		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
+		s.b.countReattach(reattachSession)
+		s.reattach.waitingFrames = firstFrames
+		s.reattach.origin = &fleet.Decision{Comet: comet, Reason: reason}
 		s.b.fast.nextLoop().submitToServer(at, s.repeatUpgrade(unread))
 	default:
 		s.b.fast.adoptDetachedSocket(at)
@@ -227,16 +227,16 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 	if s.hadSession {
 		age += ", " + endpoint.UpgradeUsed
 	}
-	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.moving.waitingFrames, unread)
-	s.moving.waitingFrames = nil
-	arrived := cmp.Or(s.moving.waitingSince, time.Now())
-	s.moving.waitingSince = time.Time{}
+	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.reattach.waitingFrames, unread)
+	s.reattach.waitingFrames = nil
+	arrived := cmp.Or(s.reattach.waitingSince, time.Now())
+	s.reattach.waitingSince = time.Time{}
 	return &handoff{unread: front, resumed: &parkedRequest{waitState: waitState{arrived: arrived, socket: s}}}
 }
 
 // replyAndPark answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo reply.Func) {
-	s.moving.origin, s.moving.returning = nil, false
+	s.reattach.origin, s.reattach.returning = nil, false
 	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
 		return s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte { return b.refuseOnSocket(messages, replyTo) })
 	})
@@ -244,9 +244,9 @@ func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo 
 
 // returnToFirstComet returns a WebSocket to its first comet, which then gets the client's message and answers it.
 func (b *Balancer) returnToFirstComet(ctx *fasthttp.RequestCtx, s *webSocket) {
-	s.moving.returning, s.redirects = true, maxRedirects
+	s.reattach.returning, s.redirects = true, maxRedirects
 	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
-		s.moving.waitingFrames = early
+		s.reattach.waitingFrames = early
 		return wssession.Answers{Progress: wssession.Progress{Read: len(early)}}
 	})
 }
@@ -276,14 +276,14 @@ func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(
 	})
 }
 
-// handleFailedMove runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an
+// handleFailedReattach runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an
 // existing session learns that the session is lost, from its first comet if possible. Any other WebSocket is closed, so
 // that the client opens a new one.
-func (b *Balancer) handleFailedMove(ctx *fasthttp.RequestCtx, s *webSocket) {
+func (b *Balancer) handleFailedReattach(ctx *fasthttp.RequestCtx, s *webSocket) {
 	switch {
 	case ctx.Hijacked(), clientConnOf(ctx.Conn()).returningToLoop.Load():
 		return
-	case s.moving.origin != nil && !s.moving.returning:
+	case s.reattach.origin != nil && !s.reattach.returning:
 		b.returnToFirstComet(ctx, s)
 		return
 	case s.targetSession != "":

@@ -121,7 +121,7 @@ func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 	s.loseComet()
 	s.expectFrame("close 1012")
 
-	var m recentMoves
+	var m recentLosses
 	for _, move := range []struct {
 		second int64
 		want   bool
