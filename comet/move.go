@@ -222,32 +222,3 @@ func (s *session) takesBroadcast(to *audience) bool {
 }
 
 func (s *session) isMoving() bool { return s.move.Load() != nil }
-
-// enterExchange begins a request or frame of the session, after which leaveExchange must follow. If the session is moving,
-// it returns that move instead.
-func (s *session) enterExchange(viaBalancer bool) *sessionMove {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if mv := s.move.Load(); mv != nil {
-		return mv
-	}
-	s.exchanges++
-	s.viaBalancer = viaBalancer
-	return nil
-}
-
-// extendExchange counts work that outlasts the current exchange, after which another leaveExchange must follow.
-func (s *session) extendExchange() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.exchanges++
-}
-
-func (s *session) leaveExchange() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.exchanges--
-	if mv := s.move.Load(); mv != nil {
-		mv.wake()
-	}
-}

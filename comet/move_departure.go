@@ -1,7 +1,6 @@
 package comet
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"time"
@@ -62,6 +61,14 @@ func (m *mover) release(ctx context.Context, session *session, settled func()) b
 			return false
 		}
 	}
+}
+
+// tryRelease is release without the wait. If the session stays, mayPass says whether to try again later.
+func (m *mover) tryRelease(session *session) (isReleased, mayPass bool) {
+	if why, mayPass := m.obstacleTo(session); why != "" && mayPass {
+		return false, true
+	}
+	return m.release(m.srv.life, session, func() {}), false
 }
 
 // countStay counts a session that was to move and does not. A balancer may ask again at each poll.
@@ -132,65 +139,11 @@ func (d *departure) run(ctx context.Context) movewire.Reason {
 	return d.handOver(ctx, offer)
 }
 
-// finishServing lets the requests, calls and appends end that began before the release. Then it closes the WebSocket, so that
-// their replies come before the close frame.
-func (d *departure) finishServing(ctx context.Context) movewire.Reason {
-	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
-	defer cancel()
-	if why := d.mover.await(ctx, d.sessionMove, d.session.isAtRest); why != "" {
-		d.session.failCalls()
-		return replaceTimeout(why, movewire.Busy)
-	}
-	d.sock = cmp.Or(d.session.socket(), d.sock)
-	if d.sock == nil {
-		return ""
-	}
-	d.isInStep = d.session.isInStep()
-	d.sock.close(wsframe.Restart, string(movewire.Departed))
-	if why := d.await(ctx, nil, d.sock.hasEnded); why != "" {
-		return replaceTimeout(why, movewire.Connection)
-	}
-	if !d.sock.hasClosedInOrder() {
-		return movewire.Connection // what was written to it may be lost
-	}
-	d.session.noteWrittenAsArrived(d.isInStep)
-	return ""
-}
-
 func replaceTimeout(why, by movewire.Reason) movewire.Reason {
 	if why == movewire.Timeout {
 		return by
 	}
 	return why
-}
-
-// isAtRest reports whether nothing is under way for the session that could change it, or that its client awaits a reply to.
-func (s *session) isAtRest() bool {
-	s.mu.Lock()
-	hasExchanges := s.exchanges > 0
-	s.mu.Unlock()
-	return !hasExchanges && !s.hasCalls() && !s.hasAppends()
-}
-
-// isInStep reports whether the session's client counts its messages, and gets all that it has yet to count over its present WebSocket.
-func (s *session) isInStep() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.isCountingClientLocked() && s.sock != nil && s.mailbox.Flowing()
-}
-
-// noteWrittenAsArrived is for a session whose WebSocket has closed in order. The messages that a counting client has yet to
-// count need not travel. If it lacks one after all, it has to handshake, as after any eviction.
-func (s *session) noteWrittenAsArrived(isInStep bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if isInStep {
-		s.mailbox.Evict(0, 0)
-		s.mailboxChangedLocked()
-	}
-	if s.follower != nil {
-		s.follower.cursors.ReplayArrived()
-	}
 }
 
 // awaitClaim waits until the client's next request has reached another comet.

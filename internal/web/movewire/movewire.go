@@ -132,6 +132,8 @@ type Result struct {
 	Comet sticky.Tag `json:"comet,omitempty"`
 	// Failed says why the session is gone.
 	Failed Reason `json:"failed,omitempty"`
+	// Later says that the matter is not settled, so the order should be repeated.
+	Later bool `json:"later,omitempty"`
 
 	// Departures counts the sessions that were to leave the comet since its start, by [Continued] or the reason for a
 	// handshake. Pending counts those that are still on their way.
