@@ -32,12 +32,13 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason == ReasonDraining {
 		rq.head.Uncompressed = true // the answer tells whether the comet knows the session
 	}
-	if rq.rec.kind != recordPoll || rq.dismissal != nil || rq.searches > 0 {
+	if rq.rec.kind != recordPoll || rq.dismissal != nil {
 		return
 	}
 	dr := backendOf(d.Comet.Current()).drain.Load()
 	var m dismissal
-	if dr == nil && rq.prior == nil { // else the fast path has sent it as it came
+	hasFollowedSession := rq.searches > 0
+	if dr == nil && rq.prior == nil && !hasFollowedSession { // else it has been counted
 		m.round, m.source = b.countPollSent(rq, d)
 		if m.source != nil {
 			dr = m.source.drain
@@ -58,12 +59,16 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	}
 	connect := rq.connectMessage()
 	late := m.round == nil && dr.mustForceMoves(now) // a rebalancing forces nobody
-	hasTurn := !m.round.isBlocked() && (late || (dr.mayMoveAnother(b.fleet.Snapshot()) && dr.takeMoveToken()))
-	if !hasTurn {
+	hasTurn := !hasFollowedSession && !m.round.isBlocked() && (late || (dr.mayMoveAnother(b.fleet.Snapshot()) && dr.takeMoveToken()))
+	result := movewire.Result{Later: true}
+	if hasTurn {
+		result = b.releaseSession(rq, d, dr, &m)
+	}
+	if result.Later {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
 	}
-	if b.releaseSession(rq, d, dr, &m) {
+	if result.Released {
 		return // the comet will refuse the poll, which then follows the session
 	}
 	m.drain, m.usesAck, m.forced = dr, connect.ExtField("ack") != "", late
@@ -73,25 +78,32 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	rq.head.Uncompressed = true
 }
 
-// releaseSession has a comet release the session of a poll, and reports whether it did. m gets the ticket of a rebalancing.
-func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *dismissal) bool {
+// releaseSession asks a comet to release the session of a poll. If it declines, m has the ticket of a rebalancing.
+func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *dismissal) movewire.Result {
 	if b.fleet.MoveKey(d.Comet) == "" {
-		return false
+		return movewire.Result{}
 	}
+	ticket := moveTicket{browser: clientKeyOf(b.fleet.BrowserID(rq.Cookie))}
 	if m.round != nil {
-		m.next = m.round.issueTicket(m.source, moveTicket{browser: clientKeyOf(b.fleet.BrowserID(rq.Cookie))})
+		m.next = m.round.issueTicket(m.source, ticket)
 		if m.next == nil {
-			return false
+			return movewire.Result{Later: true}
 		}
 	}
 	rq.out.Worker.Blocking()
-	if !b.drains.giveOrder(d.Comet, movewire.Release, rq.ClientID).Released {
-		return false
+	mayWait := m.round != nil || time.Now().Before(dr.lastMoveDeadline())
+	result, isSilent := b.drains.sendOrder(d.Comet, order{verb: movewire.Release, clientID: rq.ClientID, repeats: mayWait, timeout: orderTimeout})
+	result.Later = result.Later || (isSilent && mayWait)
+	if result.Later && m.round != nil {
+		ticket.to = m.next
+		m.round.returnTicket(m.source, ticket)
 	}
-	rq.nextComet = m.next
-	dr.noteDeparture(b.identifyClient(rq))
-	b.drains.countMovedPoll(dr, false)
-	return true
+	if result.Released {
+		rq.nextComet = m.next
+		dr.noteDeparture(b.identifyClient(rq))
+		b.drains.countMovedPoll(dr, false)
+	}
+	return result
 }
 
 // connectMessage is the /meta/connect of a poll.

@@ -38,6 +38,7 @@ type request struct {
 	pausedAt      *backend        // of the server among whose pauseWaiters it counts, or nil
 	prior         *priorAttempt   // the result of sending it on the fast path, or nil
 	searches      int             // how often its session was looked for; see followSession
+	searchEnds    time.Time       // when those searches must end
 	nextComet     *fleet.Comet    // the one that a rebalancing has chosen for its session, or nil
 	hold          time.Duration   // how long it may wait for a comet
 	wait          waitState

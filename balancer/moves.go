@@ -9,14 +9,9 @@ import (
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/movewire"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -24,14 +19,8 @@ import (
 // This file follows sessions that move between Halley's comets. The comets pass a session on among themselves. The balancer only
 // chooses the next comet, tells it to claim the session, and remembers where that is. Package movewire has the formats.
 
-const (
-	// maxSearches is how often the session of one request is looked for. It may move again meanwhile.
-	maxSearches = 3
-	// maxCometsAsked is how many comets may decline one search.
-	maxCometsAsked = 3
-	// orderTimeout limits the wait for a comet's response to an order. The comets give up a move sooner.
-	orderTimeout = 7 * time.Second
-)
+// orderTimeout limits the wait for a comet's response to an order. A comet that works responds sooner.
+const orderTimeout = 3500 * time.Millisecond
 
 // ReasonNotMoved is a reason for the balancer's own answer: the session was to move to another comet, and has ended instead.
 const ReasonNotMoved Reason = "not_moved"
@@ -135,113 +124,41 @@ func (s *webSocket) mayHaveMoved(clientID string, c *fleet.Comet) bool {
 	return !c.IsAlive() && c.MayHaveReleased()
 }
 
-// followSession asks comets for the session of a request. It returns nil if routing now leads there.
-func (b *Balancer) followSession(rq *request, t trail) *outcome {
-	rq.undoRewrite()
-	rq.searches++
-	next := b.takeTicketOfMove(rq)
-	verb := movewire.Find
-	var asked []*fleet.Comet
-	if t.absence == movewire.Released {
-		t.at.NoteRelease()
-		verb = movewire.Claim
-		asked = append(asked, t.at)
-	} else if next == nil {
-		next = t.at // it has responded, and knows whether it has lost the session itself
-	}
-	mayStay := t.absence == movewire.Released && t.at.Is(lifecycle.Healthy) // as in a rebalancing
-	for turn := range maxCometsAsked {
-		if next == nil {
-			next = b.fleet.PlaceMovedSession(&rq.RoutingKeys, asked)
-		}
-		if isLastChance := next == nil || turn == maxCometsAsked-1; isLastChance && mayStay {
-			next = t.at
-			mayStay = false
-		}
-		if next == nil || rq.searches > maxSearches {
-			break
-		}
-		rq.out.Worker.Blocking()
-		switch result := b.askForSession(rq, next, verb); {
-		case result.Failed != "":
-			if result.Failed.IsInDoubt() && rq.subscribes {
-				b.drains.giveOrder(next, movewire.End, rq.ClientID)
-			}
-			return notMoved(result.Failed.OrEnded())
-		case result.Comet != "":
-			return b.noteWhereabouts(rq, t, result.Comet)
-		}
-		asked = append(asked, next)
-		next = nil
-	}
-	return notMoved(movewire.NoComet)
+// order is a request of the balancer's own to a comet.
+type order struct {
+	verb     movewire.Verb
+	clientID string
+	repeats  bool // see movewire.RepeatsHeader
+	timeout  time.Duration
 }
 
-// askForSession gives the order to claim or find a session. A claim counts among the comet's handshakes, which pace a drain.
-func (b *Balancer) askForSession(rq *request, c *fleet.Comet, verb movewire.Verb) movewire.Result {
-	if verb != movewire.Claim {
-		return b.drains.giveOrder(c, verb, rq.ClientID)
-	}
-	place := backendOf(c).handshakes.Enter(b.fleet.AddressKey(rq.IP))
-	defer place.End(concurrency.Unknown)
-	result := b.drains.giveOrder(c, verb, rq.ClientID)
-	if result.Comet != "" || result.Failed == movewire.Timeout {
-		place.End(concurrency.Accepted)
-	}
+// giveOrder is sendOrder for callers to whom a silent comet counts as having declined.
+func (m *drainManager) giveOrder(c *fleet.Comet, verb movewire.Verb, clientID string) movewire.Result {
+	result, _ := m.sendOrder(c, order{verb: verb, clientID: clientID, timeout: orderTimeout})
 	return result
 }
 
-// noteWhereabouts has the session's requests routed to the comet with a tag.
-func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcome {
-	c := b.fleet.Snapshot().WithTag(tag)
-	switch {
-	case c == nil: // another balancer has heard of it sooner
-		return &outcome{why: ReasonNoComet, reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
-	case !c.IsAlive():
-		return notMoved(movewire.Ended)
-	}
-	if t.at != nil {
-		t.at.NoteRelease()
-	}
-	b.whereabouts.Remember(rq.ClientID, tag)
-	if t.absence == movewire.Released {
-		c.NoteArrival()
-		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)
-	}
-	return nil
-}
-
-// notMoved tells a client that its session is lost. Unless that is certain, a refused subscribe also ends the session here.
-func notMoved(why movewire.Reason) *outcome {
-	return &outcome{why: ReasonNotMoved, sessionLost: !why.IsInDoubt(), reply: func(m *bayeux.Message) bayeux.Reply {
-		r := reply.SessionLost(m)
-		if m.Channel != bayeux.MetaConnect {
-			return r
-		}
-		if why == movewire.LoggedOut {
-			r.Advice.Reconnect = bayeux.ReconnectNone
-		}
-		r.SetExt(movewire.Ext, movewire.FailedExt(why))
-		return r
-	}}
-}
-
-// giveOrder sends a comet a request of the balancer's own. A comet that does not respond counts as having declined.
-func (m *drainManager) giveOrder(c *fleet.Comet, verb movewire.Verb, clientID string) (result movewire.Result) {
-	order := movewire.Request{Key: m.fleet.MoveKey(c), Verb: verb, ClientID: clientID}
-	if _, isClientID := sticky.ClientIDTag(clientID); order.Key == "" || (!isClientID && verb != movewire.Report) {
-		return result
+// sendOrder returns an empty result if the order fails. isSilent then reports that the comet may only be paused or busy.
+func (m *drainManager) sendOrder(c *fleet.Comet, o order) (result movewire.Result, isSilent bool) {
+	request := movewire.Request{Key: m.fleet.MoveKey(c), Verb: o.verb, ClientID: o.clientID}
+	if _, isClientID := sticky.ClientIDTag(o.clientID); request.Key == "" || (!isClientID && o.verb != movewire.Report) {
+		return result, false
 	}
 	conf := m.live.conf()
 	head := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Length: 0\r\n", conf.Path, c.Addr)
-	head = append(headers.AppendLine(head, movewire.Header, []byte(order.String())), "\r\n"...)
-	body, err := sendOwnRequest(c, &upstream.Request{Head: head, Wait: orderTimeout}, conf.Limits.DialTimeout)
+	if o.repeats {
+		head = headers.AppendLine(head, movewire.RepeatsHeader, []byte("1"))
+	}
+	head = append(headers.AppendLine(head, movewire.Header, []byte(request.String())), "\r\n"...)
+	body, err := sendOwnRequest(c, &upstream.Request{Head: head, Wait: o.timeout}, min(conf.Limits.DialTimeout, o.timeout))
 	if err == nil {
 		err = json.Unmarshal(body, &result)
 	}
-	if err != nil {
-		m.log.Debug("a comet has not carried out an order", zap.String("comet", c.Name), zap.String("order", string(verb)), zap.Error(err))
-		return movewire.Result{}
+	if err == nil {
+		return result, false
 	}
-	return result
+	m.log.Debug("a comet has not carried out an order", zap.String("comet", c.Name), zap.String("order", string(o.verb)), zap.Error(err))
+	fail, lacksResponse := errors.AsType[*upstream.Failure](err)
+	isTurnedAway := !lacksResponse || fail.Stage == upstream.Refused || fail.Stage == upstream.Unsent || fail.Stage == upstream.Sent
+	return movewire.Result{}, !isTurnedAway && c.Current().IsAlive()
 }

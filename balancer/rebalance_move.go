@@ -128,6 +128,26 @@ func (ro *rebalanceRound) issueTicket(s *moveSource, t moveTicket) *fleet.Comet 
 	return t.to
 }
 
+// returnTicket undoes issueTicket for a client that stays for now. t names the comet that issueTicket has returned.
+func (ro *rebalanceRound) returnTicket(s *moveSource, t moveTicket) {
+	ro.takeTicket(func(other moveTicket) bool {
+		return other.socket == t.socket && other.browser == t.browser && other.to == t.to
+	})
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	ro.moved--
+	if ro.budget == 0 { // The round may have been stopped. Otherwise the next one counts again.
+		return
+	}
+	ro.budget++
+	s.left++
+	for _, target := range ro.targets {
+		if target.comet == t.to {
+			target.took--
+		}
+	}
+}
+
 // stop ends the moves. The tickets stay valid.
 func (ro *rebalanceRound) stop() {
 	ro.mu.Lock()

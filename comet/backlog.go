@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// backlog is the memory that MaxTotalQueueBytes limits. Answers and appends have shares of their own, and fail only if
+// backlog is the memory that MaxTotalQueueBytes limits. Answers, appends and moves have shares of their own, and fail only if
 // their own kind has used those up. The clients' queues get the rest. They never refuse a message for the total:
 // Server.shedLargestQueues makes room afterwards, at the expense of those that hold the most.
 type backlog struct {
@@ -19,19 +19,21 @@ type backlog struct {
 	queues  atomic.Int64 // the metered mailboxes of clients
 	answers allowance    // HTTP answers that clients have not read; each may repeat all unacknowledged messages
 	appends allowance    // messages that wait for the store
+	moves   allowance    // the copies of queues that are being passed on; see move_memory.go
 
 	shedding sync.Mutex // held while queues are chosen and emptied, so that publishers wait for the room
 }
 
-// setMax sets the limit and the shares. They leave the queues a quarter at least.
+// setMax sets the limit and the shares. They leave the queues a quarter at least, from which moves borrow what is free.
 func (b *backlog) setMax(bytes int) {
 	b.max = int64(bytes)
 	b.answers.max = b.max / 2
 	b.appends.max = b.max / 4
+	b.moves.max = b.max / 4
 }
 
 func (b *backlog) total() int64 {
-	return b.queues.Load() + b.answers.used.Load() + b.appends.used.Load()
+	return b.queues.Load() + b.answers.used.Load() + b.appends.used.Load() + b.moves.used.Load()
 }
 
 func (b *backlog) overfull() bool { return b.total() > b.max }

@@ -54,7 +54,7 @@ const (
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	defer s.durable.awaitAppends(ctx) // comets that do not read the store need the links for them
-	moves := s.mover.newDrainMoves()
+	moves := s.mover.newDrainMoves(ctx)
 	left = s.drainAll(ctx, s.sessions.clientSessions(), moves)
 	moves.awaitEnd(ctx)
 	for s.calls.Busy() && ctx.Err() == nil { // those of clients that have gone
@@ -73,22 +73,28 @@ func (s *Server) drainAll(ctx context.Context, waiting []*session, moves *drainM
 	s.log.Info("draining", zap.Int("sessions", total), zap.Int("per_second", int(perSecond)))
 	limit := rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond*drainPause.Seconds()))
 	var draining []drainingSession
-	for looked := began; len(waiting) > 0 && limit.Wait(ctx) == nil; waiting = waiting[1:] {
-		moves.moveOrDrain(ctx, waiting[0], lastTurn(ctx, began, len(waiting), perSecond))
-		now := time.Now()
-		draining = append(draining, drainingSession{waiting[0], now})
-		if now.Sub(looked) > drainPause {
-			draining, looked = s.stillDraining(draining), now
+	left = total
+	for looked := began; left > 0 && ctx.Err() == nil; left = len(waiting) + len(draining) + moves.count() {
+		switch mayWait := moves.mayWait(len(waiting), perSecond); {
+		case len(waiting) > 0 && mayWait && !moves.awaitRoom():
+		case len(waiting) > 0 && limit.Wait(ctx) == nil:
+			if next := waiting[0]; !moves.take(next, mayWait) {
+				s.drainSession(next)
+				draining = append(draining, drainingSession{next, time.Now()})
+			}
+			waiting = waiting[1:]
+			if len(waiting) == 0 {
+				draining = s.stillDraining(draining)
+			}
+		default:
+			sleep.For(ctx, drainPause)
+		}
+		if time.Since(looked) >= drainPause {
+			looked = time.Now()
+			draining = s.stillDraining(draining)
+			waiting = append(waiting, moves.review(len(waiting)+len(draining) == 0)...)
 		}
 	}
-	for {
-		draining = s.stillDraining(draining)
-		if len(draining) == 0 || ctx.Err() != nil {
-			break
-		}
-		sleep.For(ctx, drainPause)
-	}
-	left = len(waiting) + len(draining)
 	s.log.Info("drained", zap.Int("sessions", total-left), zap.Int("left", left), zap.Duration("after", time.Since(began)))
 	return left
 }
@@ -107,16 +113,6 @@ func drainRate(ctx context.Context, configured, sessions int) float64 {
 		perSecond = max(perSecond, float64(sessions)/seconds)
 	}
 	return perSecond
-}
-
-// lastTurn returns when the first of the sessions that are left must go, for all to begin in time. It is zero without a deadline.
-func lastTurn(ctx context.Context, began time.Time, left int, perSecond float64) time.Time {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return time.Time{}
-	}
-	seconds := drainShare*deadline.Sub(began).Seconds() - float64(left)/perSecond
-	return began.Add(time.Duration(seconds * float64(time.Second)))
 }
 
 // drainSession begins to drain a session, and ends it if its client can be told now.

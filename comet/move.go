@@ -14,13 +14,14 @@ import (
 // steps, each in one goroutine. The links only record what they receive, and wake that goroutine.
 
 const (
-	// moveTimeout limits each stretch of a move in which only comets take part.
-	moveTimeout = 3 * time.Second
+	// moveTimeout limits the stretches of a move that cannot be repeated. It outlasts any pause that a comet survives.
+	moveTimeout = 10 * time.Second
 	// moveTick is how often a move that waits looks at what cannot wake it: the links, the store, calls and appends.
 	moveTick = 10 * time.Millisecond
 )
 
-// moveStep is how far a move has come. Steps are taken in this order, and a move may fail in any of them.
+// moveStep is how far a move has come. Steps are taken in this order, except that a failed attempt leads from stepClaimed
+// back to stepReleased. A move may fail in any step.
 type moveStep uint8
 
 const (
@@ -46,15 +47,18 @@ type sessionMove struct {
 	// Guarded by mu.
 	step    moveStep
 	failure movewire.Reason
+	isFinal bool     // the failure has ended the session, whatever its reason
 	partner claimant // the other comet
 	heard   map[move.Kind]*move.Message
 	parts   map[move.Kind]*move.Assembly
-	links   map[string]uint64 // the other comets; nil until the new comet may take messages
+	links   map[string]uint64 // the other comets; nil before stepCutting
 	marked  map[string]bool   // the comets whose marks have come; "" is this one
 	// lastEntry is the position of the last entry of the store that the old comet has fanned out to the session.
 	lastEntry uint64
 	// entries are those that the new comet holds back, until it learns where the old one has stopped.
 	entries []*journal.Entry
+	// attempts is used only at the old comet.
+	attempts attempts
 }
 
 // claimant is the other comet of a move.
@@ -113,6 +117,23 @@ func (mv *sessionMove) failed() movewire.Reason {
 	return mv.failure
 }
 
+// failForGood is fail for a session that has to end, so that no further attempt follows.
+func (mv *sessionMove) failForGood(why movewire.Reason) {
+	mv.update(func() {
+		mv.failLocked(why)
+		mv.isFinal = true
+	})
+}
+
+func (mv *sessionMove) hasEnded() bool {
+	select {
+	case <-mv.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // await waits until isOver returns true, and otherwise says why the move has failed. It asks whenever the move is woken, and
 // at each tick if that is not nil.
 func (mv *sessionMove) await(ctx context.Context, tick <-chan time.Time, isOver func() bool) movewire.Reason {
@@ -133,7 +154,8 @@ func (mv *sessionMove) await(ctx context.Context, tick <-chan time.Time, isOver 
 // record keeps a message from the other comet of the move.
 func (mv *sessionMove) record(from string, m *move.Message) {
 	mv.update(func() {
-		if from != mv.partner.id {
+		isOfEarlierAttempt := m.Claim != 0 && m.Claim != mv.partner.claim // Comets of 0.6 do not number Ready and Done.
+		if from != mv.partner.id || isOfEarlierAttempt {
 			return
 		}
 		mv.heard[m.Kind] = m

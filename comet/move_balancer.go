@@ -1,15 +1,18 @@
 package comet
 
 import (
+	"context"
 	"crypto/subtle"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/park"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/movewire"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -40,8 +43,13 @@ func (m *mover) serveOrder(ctx *fasthttp.RequestCtx, order movewire.Request) {
 	var result movewire.Result
 	switch order.Verb {
 	case movewire.Release:
-		session := (*session)(m.srv.Session(order.ClientID))
-		result.Released = session != nil && m.release(m.srv.life, session, func() {})
+		switch session := (*session)(m.srv.Session(order.ClientID)); {
+		case session == nil:
+		case len(ctx.Request.Header.Peek(movewire.RepeatsHeader)) > 0:
+			result.Released, result.Later = m.tryRelease(session)
+		default:
+			result.Released = m.release(session)
+		}
 	case movewire.Claim, movewire.Find:
 		result = m.find(order.ClientID, order.Verb == movewire.Claim)
 	case movewire.End:
@@ -67,8 +75,8 @@ func refuseMisdirected(ctx *fasthttp.RequestCtx, why movewire.Absence) {
 	ctx.Response.Header.Set(movewire.Header, string(why))
 }
 
-// enterSession sets x.session, after which leaveSession must follow. It waits for a session that is arriving, and calls
-// beforeWait first. If the result is not empty, the balancer is to look for the session elsewhere.
+// enterSession sets x.session, after which leaveSession must follow. Without a balancer, it waits for a session that is
+// arriving, and calls beforeWait first. If the result is not empty, the balancer is to look for the session elsewhere.
 func (x *exchange) enterSession(id string, beforeWait func()) movewire.Absence {
 	m := x.srv.mover
 	for {
@@ -87,6 +95,8 @@ func (x *exchange) enterSession(id string, beforeWait func()) movewire.Absence {
 			x.session = session
 			x.entered = session
 			return ""
+		case mv.arrives && x.viaBalancer:
+			return movewire.Unknown // A search waits for the arrival.
 		case mv.arrives:
 			beforeWait()
 			<-mv.done
@@ -143,7 +153,8 @@ func (x *exchange) admitFrame(messages []bayeux.Message) bool {
 	isReleased := absence == movewire.Released
 	if mayLeave && (absence == movewire.Unknown || (isReleased && k.isOpaque)) {
 		// The client of an opaque WebSocket has chosen this comet, and would choose it again.
-		switch result := m.find(id, isReleased); {
+		switch result := m.findPatiently(id, isReleased); {
+		case result.Later: // The client tries again on its next WebSocket.
 		case result.Comet == x.srv.cfg.Tag:
 			absence = x.enterSession(id, func() {})
 			isInDoubt = absence != ""
@@ -163,6 +174,20 @@ func (x *exchange) admitFrame(messages []bayeux.Message) bool {
 		return false
 	}
 	return true
+}
+
+// findPause is the pause between the calls of find in findPatiently.
+const findPause = 500 * time.Millisecond
+
+// findPatiently repeats find as a balancer would, for as long as the client's message can wait.
+func (m *mover) findPatiently(id string, isExpected bool) movewire.Result {
+	ctx, cancel := context.WithTimeout(m.srv.life, movewire.SearchTime-findTimeout)
+	defer cancel()
+	for {
+		if result := m.find(id, isExpected); !result.Later || !sleep.For(ctx, findPause) {
+			return result
+		}
+	}
 }
 
 // changesSession reports whether a session must not go on if the message is not processed. Clients repeat only connects, and

@@ -2,68 +2,148 @@ package comet
 
 import (
 	"context"
-	"sync"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/comet/internal/move"
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
-// maxBusyMoves is how many of a drain's moves may be under way at once. More would only queue at the comets, and run out of time.
-const maxBusyMoves = 256
+const (
+	// turnsShare is the fraction of Drain's time within which sessions may wait for their moves.
+	turnsShare = 0.8
+	// attemptsShare is the fraction after which released sessions are taken back, so that their clients still get their queues.
+	attemptsShare = 0.9
+	// timeWithoutDeadline stands for the time of a Drain that has no deadline.
+	timeWithoutDeadline = time.Minute
+)
 
-// drainMoves are the moves of one [Server.Drain]. A nil *drainMoves moves nothing.
+// drainMoves are the moves of one [Server.Drain], and belong to its goroutine. A nil *drainMoves moves nothing.
 type drainMoves struct {
-	mover *mover
-	slots chan struct{} // holds a token for each move that is under way
+	mover       *mover
+	pace        *move.Pace
+	turnsEnd    time.Time
+	attemptsEnd time.Time  // zero without a deadline
+	putOff      []*session // These have met an obstacle that may pass, and are served as usual.
+	released    []*session
 }
 
-func (m *mover) newDrainMoves() *drainMoves {
+func (m *mover) newDrainMoves(ctx context.Context) *drainMoves {
 	if m == nil {
 		return nil
 	}
-	return &drainMoves{mover: m, slots: make(chan struct{}, maxBusyMoves)}
+	now := time.Now()
+	d := &drainMoves{mover: m, pace: move.NewPace(), turnsEnd: now.Add(timeWithoutDeadline)}
+	if deadline, ok := ctx.Deadline(); ok {
+		d.turnsEnd = now.Add(time.Duration(turnsShare * float64(deadline.Sub(now))))
+		d.attemptsEnd = now.Add(time.Duration(attemptsShare * float64(deadline.Sub(now))))
+	}
+	return d
 }
 
-// moveOrDrain begins to move a session, or else to drain it, so that its client handshakes. It waits for earlier moves, but
-// only until lastTurn, which may be zero for no limit.
-func (d *drainMoves) moveOrDrain(ctx context.Context, session *session, lastTurn time.Time) {
-	s := session.srv
+// count returns the number of sessions that take has accepted, and that have neither left nor been returned by review.
+func (d *drainMoves) count() int {
 	if d == nil {
-		s.drainSession(session)
-		return
+		return 0
 	}
-	if !d.takeSlot(ctx, lastTurn) {
-		d.mover.countStay(session, movewire.Overload)
-		s.drainSession(session)
-		return
-	}
-	s.callbacks.Go(func() {
-		if !d.mover.release(ctx, session, sync.OnceFunc(func() { <-d.slots })) {
-			s.drainSession(session)
-		}
-	})
+	return len(d.putOff) + len(d.released)
 }
 
-func (d *drainMoves) takeSlot(ctx context.Context, lastTurn time.Time) bool {
-	select {
-	case d.slots <- struct{}{}:
+// mayWait reports whether the next session may wait for its move, although others wait behind it.
+func (d *drainMoves) mayWait(waiting int, perSecond float64) bool {
+	return d != nil && float64(waiting+len(d.putOff))/perSecond < time.Until(d.turnsEnd).Seconds()
+}
+
+func (d *drainMoves) areAttemptsOver() bool {
+	return !d.attemptsEnd.IsZero() && time.Now().After(d.attemptsEnd)
+}
+
+// awaitRoom reports whether the pace allows another move. If not, it has waited a moment for that.
+func (d *drainMoves) awaitRoom() bool {
+	if d.pace.HasRoom() {
 		return true
-	default:
-	}
-	var late <-chan time.Time
-	if !lastTurn.IsZero() {
-		late = time.After(time.Until(lastTurn))
 	}
 	select {
-	case d.slots <- struct{}{}:
-		return true
-	case <-late:
-	case <-ctx.Done():
+	case <-d.pace.Freed():
+	case <-time.After(drainPause):
 	}
 	return false
+}
+
+// take releases a session, or puts that off if it may wait. It returns false if the client has to be dismissed.
+func (d *drainMoves) take(session *session, mayWait bool) bool {
+	if d == nil {
+		return false
+	}
+	why := movewire.Overload
+	mayPass := true
+	if hasTurn := d.pace.HasRoom() && !d.areAttemptsOver(); hasTurn || session.isMoving() {
+		why, mayPass = d.mover.releaseNow(session, d.pace)
+	} else if earlier := session.recentTakeBacks().why; earlier != "" {
+		why = earlier
+	}
+	switch {
+	case why == "":
+		d.released = append(d.released, session)
+	case mayPass && mayWait:
+		d.putOff = append(d.putOff, session)
+	default:
+		d.mover.countStay(session, why)
+		return false
+	}
+	return true
+}
+
+// review returns the sessions that need another turn. isRestDone says that Drain waits for nothing else.
+func (d *drainMoves) review(isRestDone bool) (again []*session) {
+	if d == nil {
+		return nil
+	}
+	again = d.putOff
+	d.putOff = nil
+	d.released = slices.DeleteFunc(d.released, func(s *session) bool {
+		mv := s.move.Load()
+		if isTakenBack := mv == nil; isTakenBack {
+			again = append(again, s)
+			return true
+		}
+		if d.areAttemptsOver() {
+			d.mover.takeBack(mv, mv.reasonForDelay())
+		}
+		return mv.hasEnded()
+	})
+	if isRestDone && len(again) == 0 && !slices.ContainsFunc(d.released, (*session).isWorthAwaiting) {
+		for _, s := range d.released {
+			if mv := s.move.Load(); mv != nil {
+				mv.fail(movewire.ClientAbsent)
+			}
+		}
+	}
+	return again
+}
+
+// reasonForDelay says why a move has not ended yet.
+func (mv *sessionMove) reasonForDelay() movewire.Reason {
+	if mv.holds(func() bool { return mv.step == stepReleased && mv.attempts.lastFailure == "" }) {
+		return movewire.ClientAbsent
+	}
+	return movewire.Timeout
+}
+
+// isWorthAwaiting reports whether a stopping comet should go on running for a released session.
+func (s *session) isWorthAwaiting() bool {
+	mv := s.move.Load()
+	if mv == nil || mv.reasonForDelay() != movewire.ClientAbsent {
+		return true
+	}
+	isExpected := mv.holds(func() bool { return time.Now().Before(mv.attempts.awaitedUntil) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isStillServed := s.sock != nil || s.exchanges > 0
+	return isExpected || isStillServed || s.numUndeliveredLocked() > 0
 }
 
 // awaitEnd waits until the new comets have confirmed the last moves, which they need the links for. It logs the results.

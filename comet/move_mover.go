@@ -41,8 +41,7 @@ type mover struct {
 	departures map[string]*sessionMove // also for a while after their end, to say where the session has gone
 	arrivals   map[string]*arrival
 	departed   map[movewire.Reason]int64
-	// troubleBegan and troubleSeen are when the links were first and last found to be in the way; see isLinkTroubleRecent.
-	troubleBegan, troubleSeen time.Time
+	leavers    map[string]bool // the comets that are about to close their links
 }
 
 // enableMoves lets sessions move between this comet and others, unless cluster is nil.
@@ -54,6 +53,7 @@ func (s *Server) enableMoves(cluster move.Cluster[*Session]) {
 		srv: s, cluster: cluster, key: cluster.Key(),
 		searches: rate.NewLimiter(searchRate, searchRate), endings: rate.NewLimiter(searchRate, searchRate),
 		departures: map[string]*sessionMove{}, arrivals: map[string]*arrival{}, departed: map[movewire.Reason]int64{},
+		leavers: map[string]bool{},
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "comet", Name: "moves_total",
 			Help: "Sessions that were to leave (out) or arrive (in), by result: continued, or why the client had to handshake.",
@@ -103,7 +103,15 @@ func (m *mover) Receive(from string, data bayeux.RawJSON) {
 	session, departure, arrival := m.lookUp(message.Session)
 	switch message.Kind {
 	case move.Claim:
-		m.answerClaim(from, message, session, departure)
+		if message.Leaves {
+			m.answerLeaver(from, message)
+		} else {
+			m.answerClaim(from, message, session, departure)
+		}
+	case move.Withdraw:
+		if departure != nil {
+			departure.noteWithdrawal(from, message)
+		}
 	case move.Cut:
 		noteMark(session, from)
 		m.sendMarks(session, message.Session, from, message.To)
@@ -116,8 +124,9 @@ func (m *mover) Receive(from string, data bayeux.RawJSON) {
 	case move.End:
 		m.endByRequest(session, departure, arrival, message.Reason.OrEnded())
 	default:
-		if arrival != nil {
-			arrival.recordAnswer(from, message)
+		isAwaited := arrival != nil && arrival.recordAnswer(from, message)
+		if !isAwaited && message.Kind == move.Offered {
+			m.send(m.peers()[from], &move.Message{Kind: move.Withdraw, Session: message.Session, Claim: message.Claim, Reason: movewire.Timeout})
 		}
 	}
 }
@@ -228,42 +237,6 @@ func (m *mover) sendWhole(ctx context.Context, mv *sessionMove, to claimant, kin
 	return ""
 }
 
-// await is [sessionMove.await] for the steps that take milliseconds. The move fails as soon as one of its links breaks.
-func (m *mover) await(ctx context.Context, mv *sessionMove, isOver func() bool) movewire.Reason {
-	tick := time.NewTicker(moveTick)
-	defer tick.Stop()
-	return mv.await(ctx, tick.C, func() bool {
-		over := isOver()
-		now, _ := m.cluster.Links()
-		mv.mu.Lock()
-		defer mv.mu.Unlock()
-		for id, number := range mv.links {
-			// Once it has handed the state over, the old comet needs only the new one.
-			isNeeded := mv.step < stepHanded || id == mv.partner.id
-			if isNeeded && now[id] != number {
-				mv.failLocked(movewire.Link)
-			}
-		}
-		return over
-	})
-}
-
-// awaitSteadyLinks waits until no link is in doubt and all forward the channels. It returns the links, and the sorted IDs
-// of their comets and this one.
-func (m *mover) awaitSteadyLinks(ctx context.Context, mv *sessionMove, channels ...string) (map[string]uint64, []string, movewire.Reason) {
-	var links map[string]uint64
-	why := m.await(ctx, mv, func() (steady bool) {
-		links, steady = m.cluster.Links(channels...)
-		return steady
-	})
-	if why == movewire.Timeout {
-		why = movewire.Link
-	}
-	comets := slices.AppendSeq([]string{m.cluster.ID()}, maps.Keys(links))
-	slices.Sort(comets)
-	return links, comets, why
-}
-
 // endEverywhere ends a session wherever it is. A client whose subscribe was refused or dropped must not go on as if nothing had happened.
 func (m *mover) endEverywhere(id string, why movewire.Reason) {
 	session, departure, arrival := m.lookUp(id)
@@ -283,7 +256,7 @@ func (m *mover) endUnknownSession(id string) {
 // endByRequest ends what lookUp has found.
 func (m *mover) endByRequest(session *session, departure *sessionMove, a *arrival, why movewire.Reason) {
 	if a != nil {
-		a.fail(why)
+		a.failForGood(why)
 	}
 	if departure != nil {
 		departure.fail(why)

@@ -1,14 +1,12 @@
 package comet
 
 import (
-	"time"
-
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // This file decides whether a session may leave its comet.
 
-// obstacleTo says why a session cannot be released now, and whether that may pass in a moment.
+// obstacleTo says why a session cannot be released now, and whether that may pass.
 func (m *mover) obstacleTo(session *session) (why movewire.Reason, mayPass bool) {
 	if why, mayPass := session.obstacleToMove(); why != "" {
 		return why, mayPass
@@ -19,33 +17,38 @@ func (m *mover) obstacleTo(session *session) (why movewire.Reason, mayPass bool)
 	if _, ok := session.saveLogin(); !ok {
 		return movewire.Login, false
 	}
-	links, steady := m.cluster.Links()
-	if !steady || len(links) == 0 {
-		return movewire.Link, m.isLinkTroubleRecent()
+	if why, mayPass := m.obstacleInLinks(); why != "" {
+		return why, mayPass
 	}
-	peers := m.peers()
-	for id := range links {
-		if peers[id] == nil { // a CometD server, or a comet whose link to this one is not up yet
-			return movewire.MixedCluster, m.isLinkTroubleRecent()
-		}
+	if why, mayPass := session.obstacleAfterTakeBack(); why != "" {
+		return why, mayPass
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.troubleSeen = time.Time{}
+	if !m.srv.backlog.hasRoomToRelease(session.memoryForMove()) {
+		return movewire.Overload, true
+	}
+	if session.hasDelayedSubscribes() {
+		return movewire.Busy, true
+	}
 	return "", false
 }
 
-// isLinkTroubleRecent notes that the links are in the way of a move, and reports whether that is recent enough to pass soon.
-// Otherwise each session of a drain would wait for it in turn.
-func (m *mover) isLinkTroubleRecent() bool {
-	now := time.Now()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now.Sub(m.troubleSeen) > departureMemory {
-		m.troubleBegan = now
+// obstacleInLinks is obstacleTo for what lies in the links.
+func (m *mover) obstacleInLinks() (why movewire.Reason, mayPass bool) {
+	links, steady := m.links()
+	peers := m.peers()
+	for id := range links {
+		if peers[id] != nil {
+			continue
+		}
+		if m.cluster.IsForeign(id) {
+			return movewire.MixedCluster, false
+		}
+		steady = false // Its link to this comet is not up.
 	}
-	m.troubleSeen = now
-	return now.Sub(m.troubleBegan) < drainGrace
+	if !steady || len(links) == 0 {
+		return movewire.Link, true
+	}
+	return "", false
 }
 
 // obstacleToMove is obstacleTo for what lies in the session itself.

@@ -122,7 +122,7 @@ func (k *socket) handleReleaseOrder(text []byte) bool {
 	if !k.isTakenAway {
 		k.isTakenAway = true
 		k.srv.callbacks.Go(func() {
-			if !m.release(k.srv.life, session, func() {}) {
+			if !m.release(session) {
 				k.dismissSession(session, dismissalGrace-drainGrace)
 			}
 		})

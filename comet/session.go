@@ -310,6 +310,7 @@ type extras struct {
 	refusals    []RefusedOperation
 	revocations []revocation // those that the client may have missed
 	cause       Cause        // when it has ended
+	takeBacks   takeBacks
 
 	// each with a lock of its own
 	calls    calls

@@ -97,6 +97,15 @@ func (s *Server) startDelayedLocked(p *pendingChanges) bool {
 	return true
 }
 
+func (s *session) hasDelayedSubscribes() bool {
+	changing := &s.srv.channels.changing
+	p := changing.acquire(s)
+	defer changing.release(p)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.delayed != nil
+}
+
 // takeDelayed returns the subscribes to judge next, beginning with missed. If there are none, the goroutine must end.
 func (p *pendingChanges) takeDelayed(missed []delayedSubscribe) []delayedSubscribe {
 	p.mu.Lock()

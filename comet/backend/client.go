@@ -17,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/internal/turn"
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
@@ -34,7 +35,7 @@ const (
 )
 
 // Unavailable is what clients are told if the backend has not said yes or no.
-const Unavailable = "backend_unavailable"
+const Unavailable = turn.Unavailable
 
 // ErrRefused is the backend's clear no. After any other error, it may be asked again later.
 var ErrRefused = errors.New("refused")

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster"
@@ -9,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/internal/move"
 	"github.com/halleycomet/halley/internal/web/movewire"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // movesSessions reports whether the node takes part in moves. Balancers learn of that only by gossip.
@@ -78,6 +81,31 @@ func (c *moveCluster) Obstacle() movewire.Reason {
 
 func (c *moveCluster) Links(channels ...string) (map[string]uint64, bool) {
 	return c.node.cloud.SteadyLinks(channels...)
+}
+
+func (c *moveCluster) Others() map[sticky.Tag]string {
+	ids := map[string]string{}
+	for _, link := range c.node.cloud.Peers() {
+		ids[link.URL] = link.ID
+	}
+	others := map[sticky.Tag]string{}
+	for _, other := range c.node.members.View().Nodes {
+		if other.Role == cluster.RoleComet && other.State.Live() && other.MoveKey != "" {
+			others[sticky.Tag(other.Tag)] = ids[other.URL]
+		}
+	}
+	delete(others, c.node.server.Tag())
+	return others
+}
+
+// gossipLag is how long a comet may be linked before the gossip announces it.
+const gossipLag = 2 * time.Second
+
+func (c *moveCluster) IsForeign(id string) bool {
+	return slices.ContainsFunc(c.node.cloud.Peers(), func(link oort.Peer) bool {
+		gossips := slices.ContainsFunc(c.node.members.View().Nodes, func(n cluster.Node) bool { return n.URL == link.URL })
+		return link.ID == id && !gossips && time.Since(link.Since) > gossipLag
+	})
 }
 
 func (c *moveCluster) UserOf(session *comet.Session) string { return c.node.seti.User(session) }

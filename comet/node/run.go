@@ -69,6 +69,9 @@ func (n *Node) Run(ctx context.Context) error {
 			n.drain(linked)
 			confirming, cancel := context.WithTimeout(linked, n.lastStepTimeout(n.cfg.DrainTimeout))
 			n.seti.Leave(confirming)
+			if n.moves != nil {
+				n.moves.comet.Leave(confirming)
+			}
 			cancel()
 		}
 	}

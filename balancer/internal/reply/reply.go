@@ -58,6 +58,16 @@ func Refusal(err bayeux.Error) Func {
 	}
 }
 
+// TryAgain replies to a message that no comet has read, although its session may be alive. It is for Halley's comets only,
+// which replace the advice with their next reply.
+func TryAgain(m *bayeux.Message) bayeux.Reply {
+	r := Refusal(bayeux.ErrorNoComet)(m)
+	if m.Channel == bayeux.MetaConnect {
+		r.Advice = &bayeux.Advice{Reconnect: bayeux.ReconnectRetry, Timeout: adviceTimeout}
+	}
+	return r
+}
+
 // Reconnect replies to a held poll that is released because the balancer is stopping. The session is still
 // alive, and the client should poll again through any balancer. The outcome of other messages in the
 // batch is unknown.

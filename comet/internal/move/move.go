@@ -2,7 +2,7 @@
 // and the rest of its node. The overview of package comet describes a move as a whole.
 //
 // The messages travel in JSON on [Channel], in the same queues as the messages that the links forward. Later releases may
-// add fields and kinds. The package has no goroutines and no locks.
+// add fields and kinds. The package has no goroutines. Its only lock is that of a [Pace].
 package move
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/movewire"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // Channel is observed by each comet that takes part in moves.
@@ -34,6 +35,11 @@ type Cluster[S any] interface {
 	// Links returns the comets whose messages arrive here, each with a number that changes when its link breaks. It is not
 	// steady while another link is broken or joining, or one has not confirmed the channels.
 	Links(channels ...string) (links map[string]uint64, steady bool)
+	// Others returns the other comets that live and take part in moves according to the gossip, by their tags. The Oort ID
+	// is empty for one to which there is no link.
+	Others() map[sticky.Tag]string
+	// IsForeign reports whether a linked server will not take part in moves, because it is not in the gossip.
+	IsForeign(id string) bool
 	// UserOf returns the user of a session, or nothing.
 	UserOf(session S) string
 	// AdoptUser gives an arriving session its user, and waits until all comets know. It returns a reason if that fails.
@@ -51,6 +57,8 @@ type Comet[S any] interface {
 	DeliverVia(origin, sender string, m *bayeux.Message)
 	// Takes reports whether a message from a comet belongs into this comet's queue of a session. An empty origin is this comet.
 	Takes(session S, origin string) bool
+	// Leave is called before the links close. It waits until no move of other comets depends on them.
+	Leave(ctx context.Context)
 }
 
 // Kind is the kind of a [Message].
@@ -82,6 +90,14 @@ const (
 	Released Kind = "released" // it would offer the session, but the claim said that it cannot be taken
 )
 
+// The end of an attempt that has failed before its Cut. Comets of 0.6 ignore both kinds, run out of time, and send End.
+const (
+	// Withdraw tells the old comet that the sender gives up a Claim. If the Cut has been sent, the session ends.
+	Withdraw Kind = "withdraw"
+	// Reopen tells the new comet that its Claim is void.
+	Reopen Kind = "reopen"
+)
+
 // End ends a session wherever it is, and with it any move. It may follow any message.
 const End Kind = "end"
 
@@ -94,6 +110,12 @@ type Message struct {
 	Claim uint64 `json:"claim,omitempty"`
 	// Takes says in a claim that the sender can take the session.
 	Takes bool `json:"takes,omitempty"`
+	// LacksStore limits Takes to sessions without a subscription to a durable channel.
+	LacksStore bool `json:"lacksStore,omitempty"`
+	// Leaves says in a claim without a session that the sender is about to close its links. The answer lets it go on.
+	Leaves bool `json:"leaves,omitempty"`
+	// Later says in Gone that the move is still under way, and may be reopened.
+	Later bool `json:"later,omitempty"`
 	// Tag is that of the sender of a claim, or of the comet that has the session.
 	Tag string `json:"tag,omitempty"`
 	// To is the new comet, in a Cut.

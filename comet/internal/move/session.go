@@ -17,6 +17,10 @@ type Offer struct {
 	Subscriptions map[string]string `json:"subscriptions"`
 	// Store is the log and the durable channels of the old comet. It is empty if no subscription is for such a channel.
 	Store []string `json:"store,omitempty"`
+	// Position is how far the old comet has read that log.
+	Position uint64 `json:"position,omitempty"`
+	// Memory is about how many bytes it takes to pass on the present queue.
+	Memory int `json:"memory,omitempty"`
 
 	Login string `json:"login,omitempty"` // as the security policy has saved it
 	User  string `json:"user,omitempty"`

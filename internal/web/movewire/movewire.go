@@ -29,6 +29,7 @@ package movewire
 
 import (
 	"strings"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -123,6 +124,12 @@ func ParseAbsence(text string) Absence {
 	return ""
 }
 
+// SearchTime is how long a client's request may wait while its session is looked for or moves. Clients give up after 10 s.
+const SearchTime = 7 * time.Second
+
+// RepeatsHeader is in an order to release a session if the balancer would repeat that order after [Result.Later].
+const RepeatsHeader = "Halley-Move-Repeats"
+
 // Result is a comet's response to an order. If all its fields are empty, the comet has declined: it keeps the session
 // that it was to release, or another comet should be asked for the one that it was to find.
 type Result struct {
@@ -132,8 +139,12 @@ type Result struct {
 	Comet sticky.Tag `json:"comet,omitempty"`
 	// Failed says why the session is gone.
 	Failed Reason `json:"failed,omitempty"`
-	// Later says that the matter is not settled, so the order should be repeated.
+	// Later says that the matter is not settled, so the order should be repeated. The fields above are then provisional:
+	// Comet is the one that is trying to take the session, and Released says that its attempt has failed. Balancers of 0.6
+	// take them as final, which is safe.
 	Later bool `json:"later,omitempty"`
+	// Silent has the tags of the comets that a failed search has not heard from. One of them may have the session.
+	Silent []sticky.Tag `json:"silent,omitempty"`
 
 	// Departures counts the sessions that were to leave the comet since its start, by [Continued] or the reason for a
 	// handshake. Pending counts those that are still on their way.

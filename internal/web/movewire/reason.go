@@ -30,13 +30,13 @@ var explanations = map[Reason]string{
 	NoComet:      "no other comet could take the session",
 	Unsupported:  "this kind of session cannot move",
 	Busy:         "the session's calls or subscribes did not finish in time",
-	Overload:     "too many sessions were moving at once",
+	Overload:     "the drain had no time left, or no memory for the queue",
 	Login:        "the new comet did not accept the login",
 	Subscription: "a subscription was refused by the new comet, or changed during the move",
 	Store:        "the two comets differ in their store or durable channels",
-	Link:         "a link between comets was broken, or a comet came or went",
+	Link:         "a link between comets was broken",
 	Connection:   "the WebSocket did not close in order",
-	Timeout:      "a comet did not respond in time",
+	Timeout:      "a comet or the backend did not respond in time",
 	ClientAbsent: "the client did not come back in time",
 	LoggedOut:    "the server disconnected the session",
 	Ended:        "the session ended for another reason",
@@ -55,3 +55,8 @@ func (r Reason) OrEnded() Reason {
 
 // IsInDoubt reports whether a search that has failed for this reason may have missed a session that lives on.
 func (r Reason) IsInDoubt() bool { return r == NoComet || r == Overload || r == Link }
+
+// MayPass reports whether another attempt may succeed after one has failed for this reason, perhaps at another comet.
+func (r Reason) MayPass() bool {
+	return r.IsInDoubt() || r == Timeout || r == Store || r == Unsupported
+}

@@ -1,0 +1,226 @@
+package balancer
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/movewire"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// This file asks the comets for the session of a request, until one has it, it is known to be lost, or the client cannot wait
+// any longer. Doubt ends no session: the client is told to try again.
+
+const (
+	// maxSearches is how often the session of one request is looked for. It may move again meanwhile.
+	maxSearches = 3
+	// maxCometsAsked is how many comets may decline a session before its old comet is told to take it back.
+	maxCometsAsked = 3
+	// searchPause is the pause before an order is repeated.
+	searchPause = 100 * time.Millisecond
+)
+
+// search is one call of followSession.
+type search struct {
+	b     *Balancer
+	rq    *request
+	trail trail
+	// A claim counts among the handshakes of its comet, also while it is repeated, because those pace a drain.
+	place   *concurrency.Place
+	placeAt *fleet.Comet
+}
+
+// followSession asks comets for the session of a request. It returns nil if routing now leads there.
+func (b *Balancer) followSession(rq *request, t trail) *outcome {
+	rq.undoRewrite()
+	rq.out.Worker.Blocking()
+	rq.searches++
+	rq.searchEnds = cmp.Or(rq.searchEnds, time.Now().Add(movewire.SearchTime))
+	s := &search{b: b, rq: rq, trail: t}
+	defer s.leavePlace(concurrency.Unknown)
+	first := b.takeTicketOfMove(rq)
+	if s.isReleased() {
+		t.at.NoteRelease()
+	} else if first == nil {
+		first = t.at // it has responded, and knows whether it has lost the session itself
+	}
+	result := s.askUntilSettled(first)
+	if !result.Later && result.Comet != "" {
+		s.leavePlace(concurrency.Accepted)
+		return b.noteWhereabouts(rq, t, result.Comet)
+	}
+	if mayLiveOn := result.Later || result.Failed.IsInDoubt(); mayLiveOn && rq.subscribes {
+		s.endSession()
+	}
+	if result.Later {
+		hasTimeLeft := time.Until(rq.searchEnds) > movewire.SearchTime/2
+		return &outcome{why: ReasonNoComet, reply: reply.TryAgain, retryable: hasTimeLeft}
+	}
+	return notMoved(result.Failed.OrEnded())
+}
+
+func (s *search) isReleased() bool { return s.trail.absence == movewire.Released }
+
+// askUntilSettled repeats askInTurn while the result is provisional and there is time.
+func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
+	var failed []*fleet.Comet
+	for s.rq.searches <= maxSearches && time.Now().Before(s.rq.searchEnds) {
+		result := s.askInTurn(first)
+		if len(result.Silent) > 0 {
+			result = s.askSilent(result.Silent)
+		}
+		if !result.Later || result.Failed == movewire.Overload {
+			return result
+		}
+		first = s.b.fleet.Snapshot().WithTag(result.Comet)
+		if result.Released {
+			s.leavePlace(concurrency.Unknown)
+			failed = append(failed, first)
+			first = s.chooseComet(failed)
+		}
+		time.Sleep(searchPause)
+	}
+	return movewire.Result{Later: true}
+}
+
+// chooseComet returns a comet that is not among those given, and has not released the session. It may be nil.
+func (s *search) chooseComet(except []*fleet.Comet) *fleet.Comet {
+	if s.isReleased() {
+		except = append(slices.Clip(except), s.trail.at)
+	}
+	return s.b.fleet.PlaceMovedSession(&s.rq.RoutingKeys, except)
+}
+
+// askInTurn returns the result of the first comet that does not decline. It begins with next, which may be nil.
+func (s *search) askInTurn(next *fleet.Comet) movewire.Result {
+	var asked []*fleet.Comet
+	mayLiveOn := false
+	for turn := 0; turn <= maxCometsAsked; turn++ {
+		if next == nil || !next.IsAlive() {
+			next = s.chooseComet(asked)
+		}
+		isLast := next == nil || turn == maxCometsAsked
+		if isLast && s.isReleased() && s.trail.at.IsAlive() {
+			next = s.trail.at
+		}
+		if next == nil {
+			break
+		}
+		result, isSilent := s.claimOrFind(next)
+		if result.Comet != "" || result.Failed != "" {
+			return result
+		}
+		mayLiveOn = mayLiveOn || isSilent || result.Released
+		if isLast {
+			break
+		}
+		asked = append(asked, next)
+		next = nil
+	}
+	return movewire.Result{Failed: movewire.NoComet, Later: mayLiveOn}
+}
+
+// askSilent asks the comets that another has not heard from. Those that are down or refuse connections have no session.
+func (s *search) askSilent(tags []sticky.Tag) movewire.Result {
+	mayLiveOn := false
+	for _, tag := range tags {
+		c := s.b.fleet.Snapshot().WithTag(tag)
+		if c == nil || !c.IsAlive() {
+			continue
+		}
+		result, isSilent := s.ask(c, movewire.Find)
+		if result.Comet != "" {
+			return result
+		}
+		mayLiveOn = mayLiveOn || isSilent || result.Released
+	}
+	return movewire.Result{Failed: movewire.Link, Later: mayLiveOn}
+}
+
+func (s *search) claimOrFind(c *fleet.Comet) (result movewire.Result, isSilent bool) {
+	if !s.isReleased() {
+		return s.ask(c, movewire.Find)
+	}
+	if s.placeAt == nil {
+		s.b.drains.noteHandshake(s.b.identifyClient(s.rq), c, arrival.Sent)
+	}
+	if s.place == nil || s.placeAt != c {
+		s.leavePlace(concurrency.Unknown)
+		s.place = backendOf(c).handshakes.Enter(s.b.fleet.AddressKey(s.rq.IP))
+		s.placeAt = c
+	}
+	return s.ask(c, movewire.Claim)
+}
+
+func (s *search) leavePlace(result concurrency.Result) {
+	if s.place != nil {
+		s.place.End(result)
+		s.place = nil
+	}
+}
+
+// ask is sendOrder within the time that the request has left.
+func (s *search) ask(c *fleet.Comet, verb movewire.Verb) (result movewire.Result, isSilent bool) {
+	left := time.Until(s.rq.searchEnds)
+	if left <= 0 {
+		return result, true
+	}
+	return s.b.drains.sendOrder(c, order{verb: verb, clientID: s.rq.ClientID, timeout: min(left, orderTimeout)})
+}
+
+// endSession has the comets end a session whose subscribe is refused, in case its client goes on through another balancer.
+func (s *search) endSession() {
+	const timeout = 250 * time.Millisecond // The order takes effect without its response.
+	var asked []*fleet.Comet
+	for range maxCometsAsked {
+		c := s.b.fleet.PlaceMovedSession(&s.rq.RoutingKeys, asked)
+		if c == nil {
+			return
+		}
+		if _, isSilent := s.b.drains.sendOrder(c, order{verb: movewire.End, clientID: s.rq.ClientID, timeout: timeout}); !isSilent {
+			return
+		}
+		asked = append(asked, c)
+	}
+}
+
+// noteWhereabouts has the session's requests routed to the comet with a tag.
+func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcome {
+	c := b.fleet.Snapshot().WithTag(tag)
+	switch {
+	case c == nil: // another balancer has heard of it sooner
+		return &outcome{why: ReasonNoComet, reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
+	case !c.IsAlive():
+		return notMoved(movewire.Ended)
+	}
+	if t.at != nil && t.at.Tag != tag {
+		t.at.NoteRelease()
+	}
+	b.whereabouts.Remember(rq.ClientID, tag)
+	if t.absence == movewire.Released {
+		c.NoteArrival()
+		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)
+	}
+	return nil
+}
+
+// notMoved tells a client that its session is lost. Unless that is certain, a refused subscribe also ends the session here.
+func notMoved(why movewire.Reason) *outcome {
+	return &outcome{why: ReasonNotMoved, sessionLost: !why.IsInDoubt(), reply: func(m *bayeux.Message) bayeux.Reply {
+		r := reply.SessionLost(m)
+		if m.Channel != bayeux.MetaConnect {
+			return r
+		}
+		if why == movewire.LoggedOut {
+			r.Advice.Reconnect = bayeux.ReconnectNone
+		}
+		r.SetExt(movewire.Ext, movewire.FailedExt(why))
+		return r
+	}}
+}
