@@ -8,6 +8,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 func TestAllowedTransports(t *testing.T) {
@@ -37,6 +38,25 @@ func TestAllowedTransports(t *testing.T) {
 			}
 			if _, err := f.dialWS(); (err == nil) != c.socket {
 				t.Errorf("%v: a WebSocket: %v", c.allowed, err)
+			}
+		}
+	})
+}
+
+func TestOnlyHealthChecksMayPostWithoutLongPolling(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.AllowedTransports = []string{"websocket"} })
+		const check = `{"channel":"/meta/connect","clientId":"` + sticky.CheckClientID + `"}`
+		for body, want := range map[string]int{
+			`[]`:              200,
+			`[` + check + `]`: 200,
+			`[` + check + `,{"channel":"/meta/handshake"}]`:                             400,
+			`[{"channel":"/meta/handshake","clientId":"` + sticky.CheckClientID + `"}]`: 400,
+			`[{"channel":"/meta/connect","clientId":"` + f.ws().shake().id + `"}]`:      400,
+		} {
+			if got := f.request("POST", "/cometd", body).status; got != want {
+				t.Errorf("%s: got status %d, want %d", body, got, want)
 			}
 		}
 	})

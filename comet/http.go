@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/halleycomet/halley/internal/web/origins"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // Handler serves one request: Bayeux at and below Path, the script Path/halley.js, 404 elsewhere. It retains
@@ -35,6 +36,10 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	s.addWarningHeader(ctx)
+	if balancer := s.mover.readBalancerHeader(ctx); balancer.Verb.IsOrder() {
+		s.mover.serveOrder(ctx, balancer) // The checks below are meant for clients.
+		return
+	}
 	if s.isScriptRequest(ctx) {
 		serveScript(ctx)
 		return
@@ -48,7 +53,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	switch {
 	case ctx.IsOptions():
 		origins.SetPreflightHeaders(&ctx.Response.Header, origin, s.cfg.CORSHeaders, &ctx.Request.Header)
-	case ctx.IsPost() && s.cfg.allowsTransport(longPolling):
+	case ctx.IsPost() && (s.cfg.allowsTransport(longPolling) || isSessionlessCheck(&ctx.Request)):
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.servePoll(ctx, longPolling, "", callerOf(ctx, origin))
 	case ctx.IsPost():
@@ -66,6 +71,20 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, "GET, POST, OPTIONS")
 		s.refuseRequest(ctx, RefusedMethod, fasthttp.StatusMethodNotAllowed, "use POST, or GET for JSONP and WebSocket")
 	}
+}
+
+// isSessionlessCheck reports whether a POST is a balancer's default health check, which neither makes nor uses a session.
+// It is answered even if clients may not poll, because the balancer would otherwise mark the comet down.
+func isSessionlessCheck(r *fasthttp.Request) bool {
+	if isProxied(&r.Header) {
+		return false
+	}
+	messages, err := bayeux.ParseAll(bayeux.Texts(string(r.Header.ContentType()), r.Body()))
+	if err != nil {
+		return false
+	}
+	isConnectOfCheck := len(messages) == 1 && messages[0].Channel == bayeux.MetaConnect && messages[0].ClientID == sticky.CheckClientID
+	return len(messages) == 0 || isConnectOfCheck
 }
 
 // refuseOrigin answers a request from a page that may not use this comet.

@@ -18,10 +18,6 @@ import (
 // servePoll serves one request of long-polling or, with a callback, callback-polling.
 func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback string, from caller) {
 	balancer := s.mover.readBalancerHeader(ctx)
-	if balancer.Verb.IsOrder() {
-		s.mover.serveOrder(ctx, balancer)
-		return
-	}
 	messages, err := s.parseMessages(ctx, t)
 	if err != nil {
 		s.refuseUnreadableRequest(ctx, err)
