@@ -72,7 +72,8 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 			return reply
 		}
 		if s.policy != nil {
-			if reply, ok = x.authorizeHandshake(m, session, reply); !ok {
+			session.runRepeatableSetup(func() { reply, ok = x.authorizeHandshake(m, session, reply) })
+			if !ok {
 				return reply
 			}
 		}

@@ -62,7 +62,7 @@ func (s *session) obstacleToMoveLocked() (why movewire.Reason, mayPass bool) {
 	switch {
 	case !s.state.isLive() || s.drain != drainNone || s.srv.life.Err() != nil:
 		return movewire.Ended, false
-	case s.watcher || s.owner != nil || s.hasOutgoingExtension():
+	case s.watcher || s.owner != nil || s.hasImmovableExtension():
 		return movewire.Unsupported, false
 	case !s.viaBalancer:
 		return movewire.NoBalancer, false

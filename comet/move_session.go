@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/idle"
 	"github.com/halleycomet/halley/comet/internal/journal"
 	"github.com/halleycomet/halley/comet/internal/mailbox"
 	"github.com/halleycomet/halley/comet/internal/move"
@@ -53,6 +54,7 @@ func (s *session) describeForMove() (offer *move.Offer, ok bool) {
 		Subscriptions: map[string]string{}, Created: s.created, Client: s.asPublic().ClientAddr(), Faye: s.faye, WantsInfo: s.wantsInfo,
 	}
 	offer.Login, ok = s.saveLogin()
+	offer.Extensions = s.numExtensions()
 	if remote := s.asPublic().RemoteAddr(); remote != nil {
 		offer.Remote, _ = netip.ParseAddrPort(remote.String()) // it stays zero for a Unix socket
 	}
@@ -120,7 +122,9 @@ func (s *Server) beginMovedSession(mv *sessionMove, offer *move.Offer) (*exchang
 	if l := offer.SizeLimit; l != nil {
 		session.messageLimit = &messageLimit{max: l.Max, accepted: l.Accepted, declared: l.Declared}
 	}
-	if !session.restoreLogin(offer.Login) {
+	var isAccepted bool
+	session.runRepeatableSetup(func() { isAccepted = session.restoreLogin(offer.Login) })
+	if !isAccepted {
 		return nil, movewire.Login
 	}
 	session.acceptMove()
@@ -129,6 +133,9 @@ func (s *Server) beginMovedSession(mv *sessionMove, offer *move.Offer) (*exchang
 	}
 	x := &exchange{srv: s, transport: session.via, session: session, remote: session.remote}
 	s.notifySessionAdded(session, x.messageFor(messageOfMove(bayeux.MetaHandshake, session.id)))
+	if hasLostExtension := session.numExtensions() < offer.Extensions; hasLostExtension {
+		mv.fail(movewire.Unsupported)
+	}
 	if s.draining.Load() { // since the claim, so Drain may not have seen the session
 		mv.fail(movewire.NoComet)
 	}
@@ -163,7 +170,8 @@ func (s *session) endForMove(offer *move.Offer) (*move.State, movewire.Reason) {
 	for _, r := range s.keptRevocations() {
 		state.Revocations[r.name] = string(r.notice.json)
 	}
-	hasNewExtension := s.hasOutgoingExtension()
+	state.Idle = idle.RecordOf(s.asPublic()).SinceSent(time.Now())
+	hasNewExtension := s.hasImmovableExtension()
 	s.srv.channels.mu.Lock()
 	defer s.srv.channels.mu.Unlock()
 	s.mu.Lock()
@@ -203,6 +211,9 @@ func (s *session) continueFrom(state *move.State) movewire.Reason {
 		messages[i].likeReply = m.LikeReply
 	}
 	s.restoreRevocations(state.Revocations, messages)
+	if mayLimitIdleTime := !s.srv.extensions.isEmpty(); mayLimitIdleTime {
+		idle.Begin(s.asPublic(), time.Now().Add(-state.Idle))
+	}
 	defer s.srv.shedLargestQueues()
 	s.srv.channels.mu.Lock() // so that no entry overtakes those that were held back
 	defer s.srv.channels.mu.Unlock()

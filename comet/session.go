@@ -15,6 +15,8 @@ import (
 // session is one client: a state machine with one mailbox. The transports are ways
 // into it: a request over HTTP takes the messages with its answer, a held connect is
 // completed when something comes, a socket drains the mailbox as it fills.
+//
+// For each field, move_fields_test.go says what becomes of it when the session moves to another comet.
 type session struct {
 	// fixed after construction
 	id      string
@@ -310,7 +312,9 @@ type extras struct {
 	refusals    []RefusedOperation
 	revocations []revocation // those that the client may have missed
 	cause       Cause        // when it has ended
-	takeBacks   takeBacks
+	// repeatable are the extensions that another comet is expected to add again; see extension_move.go.
+	repeatable []*callbackEntry[Extension]
+	takeBacks  takeBacks
 
 	// each with a lock of its own
 	calls    calls

@@ -159,6 +159,9 @@ func (h *Session) SetAttribute(name string, value any) {
 }
 
 // AddExtension adds an extension for messages from and to the session. Calling remove removes it.
+//
+// The session can still move to another comet if the extension has no Outgoing function, and is added again there. For that,
+// add it in [SessionListener].Added, or in both CanHandshake and RestoreLogin of a [MovePolicy].
 func (h *Session) AddExtension(e Extension) (remove func()) {
 	return (*session)(h).ensureExtras().extensions.add(e)
 }

@@ -56,7 +56,9 @@ func (s *Server) AddSubscriptionListener(l SubscriptionListener) (remove func())
 func (s *Server) notifySessionAdded(session *session, m *Message) {
 	for _, l := range s.sessionListeners.all() {
 		if l.call.Added != nil {
-			s.callSafely("a session listener", func() { l.call.Added(session.asPublic(), m) })
+			session.runRepeatableSetup(func() {
+				s.callSafely("a session listener", func() { l.call.Added(session.asPublic(), m) })
+			})
 		}
 	}
 }

@@ -41,6 +41,7 @@ type postponements struct {
 	waiting  []postponement // the next to be asked about comes first
 	overflow bool           // there were more, which only a new session brings back
 	retrying bool           // a timer or a question is under way
+	unwatch  func()         // removes the extension that the session has while retrying is set
 }
 
 type postponement struct {
@@ -86,7 +87,6 @@ func (p *Policy) postponeSubscribe(s *comet.Session, one postponement) {
 	if all == nil {
 		all = new(postponements)
 		s.SetAttribute(attributePostponed, all)
-		p.watchReplies(s, all)
 	}
 	switch {
 	case slices.ContainsFunc(all.waiting, func(other postponement) bool { return other.name == one.name }):
@@ -97,15 +97,16 @@ func (p *Policy) postponeSubscribe(s *comet.Session, one postponement) {
 	}
 	if !all.retrying {
 		all.retrying = true
+		all.unwatch = p.watchReplies(s, all)
 		p.retrySubscribes(s, all, retryPause())
 	}
 }
 
 // watchReplies forgets what a client unsubscribes from. Faye's client would forget a postponed channel by itself, so it is
 // told that it has subscribed, unless a serial shows that halley.js looks after that.
-func (p *Policy) watchReplies(s *comet.Session, all *postponements) {
+func (p *Policy) watchReplies(s *comet.Session, all *postponements) (unwatch func()) {
 	faye := s.Attribute(attributeFaye) != nil
-	s.AddExtension(comet.Extension{Reply: func(m *comet.Message) bool {
+	return s.AddExtension(comet.Extension{Reply: func(m *comet.Message) bool {
 		switch {
 		case m.Channel == bayeux.MetaUnsubscribe:
 			names, _ := m.Subscription.Strings()
@@ -144,10 +145,12 @@ func (p *Policy) nextPostponed(all *postponements) (next *postponement, overflow
 	p.postponing.Lock()
 	defer p.postponing.Unlock()
 	all.retrying = len(all.waiting) > 0
-	if all.retrying {
-		next = new(all.waiting[0])
-		all.waiting = append(all.waiting[1:], *next)
+	if !all.retrying {
+		all.unwatch() // The extension would keep the session from moving.
+		return nil, all.overflow
 	}
+	next = new(all.waiting[0])
+	all.waiting = append(all.waiting[1:], *next)
 	return next, all.overflow
 }
 

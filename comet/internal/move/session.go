@@ -38,6 +38,9 @@ type Offer struct {
 	Interval    time.Duration `json:"interval,omitempty"`
 	Overrides   *Overrides    `json:"overrides,omitempty"`
 	SizeLimit   *SizeLimit    `json:"sizeLimit,omitempty"`
+
+	// Extensions is how many extensions the new comet must add to the session. Comets of 0.6.0 neither send nor check it.
+	Extensions int `json:"extensions,omitempty"`
 }
 
 // Overrides are the settings that a program has given one session.
@@ -60,6 +63,8 @@ type State struct {
 	Follower *Follower `json:"follower,omitempty"`
 	// Revocations are the notices of ended subscriptions that the client may have missed, by subscription.
 	Revocations map[string]string `json:"revocations,omitempty"`
+	// Idle is how long the client has sent nothing but connects. It is 0 if the old comet has not measured that.
+	Idle time.Duration `json:"idle,omitempty"`
 }
 
 // Queued is one message of a mailbox.
