@@ -1,0 +1,139 @@
+package comet
+
+import (
+	"encoding/json"
+	"net"
+	"net/netip"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/journal"
+	"github.com/halleycomet/halley/comet/internal/mailbox"
+	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/movewire"
+)
+
+// throughJSON returns what another comet reads of a value.
+func throughJSON[T any](t *testing.T, sent *T) *T {
+	t.Helper()
+	text, err := json.Marshal(sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	received := new(T)
+	if err := json.Unmarshal(text, received); err != nil {
+		t.Fatal(err)
+	}
+	return received
+}
+
+// carryOver takes a session through the offer and the state to another server, without links or marks.
+func carryOver(t *testing.T, old *session, to *Server) (*session, movewire.Reason) {
+	t.Helper()
+	old.move.Store(newSessionMove(old.id, false))
+	offer, ok := old.describeForMove()
+	if !ok {
+		return nil, movewire.Login
+	}
+	received := throughJSON(t, offer)
+	x, why := to.beginMovedSession(newSessionMove(old.id, true), received)
+	if why != "" {
+		return nil, why
+	}
+	for name := range received.Subscriptions {
+		to.channels.subscribe(x.session, false, name)
+	}
+	state, why := old.endForMove(offer)
+	if why != "" {
+		return nil, why
+	}
+	return x.session, x.session.continueFrom(throughJSON(t, state))
+}
+
+// sessionWithEverything returns a session in which no carried field has its default value.
+func sessionWithEverything(t *testing.T, srv *Server) *session {
+	t.Helper()
+	s := shake(t, srv)
+	srv.channels.subscribe(s, false, "/kept")
+	s.created = 12345
+	s.remote = &forwardedAddr{net.TCPAddrFromAddrPort(netip.MustParseAddrPort("192.0.2.1:4000")), netip.MustParseAddr("198.51.100.7")}
+	s.faye = true
+	s.wantsInfo = true
+	s.state = StateConnected
+	s.via = callbackPolling
+	s.connectOnly = true
+	s.connects = 7
+	s.interval = 3 * time.Second
+	s.overrides = &overrides{timeout: time.Second, interval: time.Minute, maxInterval: time.Hour}
+	s.messageLimit = &messageLimit{max: 9000, accepted: 8000, declared: true}
+
+	written := newOutgoing("/kept", []byte(`{"channel":"/kept","data":1}`), 0)
+	written.marked = true
+	written.replay = true
+	written.likeReply = true
+	s.mailbox.SetRule(mailbox.ByCount)
+	progress := mailbox.Progress{Written: 1, Released: 1, Suspended: true, Sent: 5, Received: 4}
+	if err := s.mailbox.Continue(outgoingList{written}, progress); err != nil {
+		t.Fatal(err)
+	}
+	s.queueRevocation("/revoked", bayeux.Denied(bayeux.OperationSubscribe, reasonRemoved))
+
+	s.follower = &follower{replied: "6", broken: true, paused: true}
+	s.follower.cursors.Restore(journal.SavedCursors{All: []journal.SavedCursor{{Name: "/kept", Serial: 2, From: 10, Position: 20}}})
+	return s
+}
+
+// withIdleStore lets a server that does not run have sessions with cursors.
+func withIdleStore(c *Config) {
+	c.DurableChannels = []string{"/durable"}
+	c.Store = memstore.New().Conn()
+}
+
+func TestCarriedFieldsSurviveAMove(t *testing.T) {
+	t.Parallel()
+	for name, f := range fates {
+		if f.read == nil {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				old := sessionWithEverything(t, newServer(t, withIdleStore))
+				want := f.read(old)
+				if reflect.ValueOf(want).IsZero() {
+					t.Fatal("sessionWithEverything does not set the field")
+				}
+				arrived, why := carryOver(t, old, newServer(t, withIdleStore))
+				if why != "" {
+					t.Fatalf("the move has failed: %s", why)
+				}
+				if got := f.read(arrived); !reflect.DeepEqual(got, want) {
+					t.Errorf("got %+v, want %+v", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestSessionThatNeedsMoreThanItsClientIDIsNotReleased(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*Config){
+		"trust-client-session":                func(c *Config) { c.TrustClientSession = false },
+		"ws-require-handshake-per-connection": func(c *Config) { c.RequireHandshakePerConnection = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, change)
+				for _, id := range []string{f.handshake(), f.ws().shake().id} {
+					if why, mayPass := f.session(id).obstacleToMove(); why != movewire.Unsupported || mayPass {
+						t.Errorf("got the obstacle %q (may pass: %v), want %q for good", why, mayPass, movewire.Unsupported)
+					}
+				}
+			})
+		})
+	}
+}
