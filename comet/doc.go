@@ -106,6 +106,9 @@
 //  5. The old comet ends the session and sends its queue, counters and cursors. The new comet puts those messages first, and
 //     serves the request.
 //
+// Steps 2 and 3 are an attempt. If it fails, the old comet reopens the move for another claim. After a few attempts it takes
+// the session back, serves it, and releases it again later.
+//
 // Package internal/web/movewire has what is said to balancers, and comet/internal/move what is said between comets.
 //
 // # Embedding

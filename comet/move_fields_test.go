@@ -75,6 +75,7 @@ var fates = map[string]fate{
 	"extras.cause":       preventsMove("because the session has ended"),
 	"extras.removed":     dropped("the old comet calls them with CauseMoved"),
 	"extras.refusals":    dropped("they only tell operators what the old comet has refused"),
+	"extras.takeBacks":   dropped("they concern the moves from the old comet"),
 	"extras.renewals":    dropped("each comet limits the tokens that it verifies"),
 
 	"follower.cursors":    travels(func(s *session) any { return s.follower.cursors.Save(0) }),

@@ -12,7 +12,7 @@ func (m *mover) obstacleTo(session *session) (why movewire.Reason, mayPass bool)
 		return why, mayPass
 	}
 	if why := m.cluster.Obstacle(); why != "" {
-		return why, false
+		return why, why == movewire.Link
 	}
 	if _, ok := session.saveLogin(); !ok {
 		return movewire.Login, false

@@ -74,9 +74,15 @@ func (c *moveCluster) Obstacle() movewire.Reason {
 			return movewire.MixedCluster
 		case isOtherComet && other.State == cluster.Up && !hasSteppedBack:
 			why = ""
+		case isOtherComet && other.State == cluster.Failed && why != "" && c.isLinkedWith(other.URL):
+			why = movewire.Link // The gossip gives up on a paused comet within two seconds.
 		}
 	}
 	return why
+}
+
+func (c *moveCluster) isLinkedWith(url string) bool {
+	return slices.ContainsFunc(c.node.cloud.Peers(), func(link oort.Peer) bool { return link.URL == url && link.State == oort.Joined })
 }
 
 func (c *moveCluster) Links(channels ...string) (map[string]uint64, bool) {
@@ -90,7 +96,7 @@ func (c *moveCluster) Others() map[sticky.Tag]string {
 	}
 	others := map[sticky.Tag]string{}
 	for _, other := range c.node.members.View().Nodes {
-		if other.Role == cluster.RoleComet && other.State.Live() && other.MoveKey != "" {
+		if other.Role == cluster.RoleComet && other.State != cluster.Left && other.MoveKey != "" {
 			others[sticky.Tag(other.Tag)] = ids[other.URL]
 		}
 	}

@@ -30,13 +30,13 @@ type Cluster[S any] interface {
 	// ID returns this comet's Oort ID, and Key its key in the gossip.
 	ID() string
 	Key() string
-	// Obstacle says why the gossip rules out all moves from this comet, or returns nothing.
+	// Obstacle says why the gossip rules out all moves from this comet, or returns nothing. Only Link may pass soon.
 	Obstacle() movewire.Reason
 	// Links returns the comets whose messages arrive here, each with a number that changes when its link breaks. It is not
 	// steady while another link is broken or joining, or one has not confirmed the channels.
 	Links(channels ...string) (links map[string]uint64, steady bool)
-	// Others returns the other comets that live and take part in moves according to the gossip, by their tags. The Oort ID
-	// is empty for one to which there is no link.
+	// Others returns the other comets in the gossip that take part in moves and have not left, by their tags. The Oort
+	// ID is empty for one to which there is no link.
 	Others() map[sticky.Tag]string
 	// IsForeign reports whether a linked server will not take part in moves, because it is not in the gossip.
 	IsForeign(id string) bool
