@@ -72,8 +72,12 @@ func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
 	var failed []*fleet.Comet
 	for s.rq.searches <= maxSearches && time.Now().Before(s.rq.searchEnds) {
 		result := s.askInTurn(first)
+		isNotFound := result.Failed == movewire.Ended || result.Failed == movewire.Link
+		if isNotFound && s.isReleased() && !slices.Contains(result.Silent, s.trail.at.Tag) {
+			result.Silent = append(result.Silent, s.trail.at.Tag) // A comet that has just started may not have heard of it.
+		}
 		if len(result.Silent) > 0 {
-			result = s.askSilent(result.Silent)
+			result = s.askSilent(result)
 		}
 		if !result.Later || result.Failed == movewire.Overload {
 			return result
@@ -127,9 +131,9 @@ func (s *search) askInTurn(next *fleet.Comet) movewire.Result {
 }
 
 // askSilent asks the comets that another has not heard from. Those that are down or refuse connections have no session.
-func (s *search) askSilent(tags []sticky.Tag) movewire.Result {
+func (s *search) askSilent(failed movewire.Result) movewire.Result {
 	mayLiveOn := false
-	for _, tag := range tags {
+	for _, tag := range failed.Silent {
 		c := s.b.fleet.Snapshot().WithTag(tag)
 		if c == nil || !c.IsAlive() {
 			continue
@@ -140,7 +144,7 @@ func (s *search) askSilent(tags []sticky.Tag) movewire.Result {
 		}
 		mayLiveOn = mayLiveOn || isSilent || result.Released
 	}
-	return movewire.Result{Failed: movewire.Link, Later: mayLiveOn}
+	return movewire.Result{Failed: failed.Failed, Later: mayLiveOn}
 }
 
 func (s *search) claimOrFind(c *fleet.Comet) (result movewire.Result, isSilent bool) {

@@ -20,6 +20,7 @@ const (
 //	Leaving -> Up        the node has revoked it
 //	Up      -> Failed    it no longer answers, or a newer incarnation has replaced it
 //	Leaving -> Left      it is gone, whether it shut down cleanly or not
+//	Leaving -> Failed    instead, if a comet that moves sessions falls silent before its goodbye
 //	Failed, Left -> Up, Leaving   it turned out to be alive, or a split has healed
 type State uint8
 

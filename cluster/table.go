@@ -25,6 +25,7 @@ type table struct {
 	limit   int
 	dropped uint64 // gone incarnations forgotten for want of room
 
+	goodbyes   map[string]bool         // the live nodes that have said goodbye
 	duplicates map[duplicate]time.Time // when each pair was first seen; zero once reported
 }
 
@@ -32,7 +33,7 @@ type table struct {
 type duplicate struct{ a, b string }
 
 func newTable(limit int) *table {
-	return &table{live: make(map[string]Node), limit: limit, duplicates: make(map[duplicate]time.Time)}
+	return &table{live: make(map[string]Node), limit: limit, goodbyes: make(map[string]bool), duplicates: make(map[duplicate]time.Time)}
 }
 
 // applyEvent applies one event. If the metadata is invalid, it returns an error and changes nothing, except
@@ -58,11 +59,19 @@ func (t *table) applyEvent(ev event, now time.Time) (Node, change, error) {
 	}
 	if ev.gone {
 		n.State = n.State.afterDeparture()
+		// A comet that falls silent while its sessions move away may only be paused.
+		mayStillMoveSessions := wasLive && n.Role == RoleComet && n.MoveKey != "" && !ev.goodbye && !t.goodbyes[ev.member]
+		if mayStillMoveSessions {
+			n.State = Failed
+		}
 		t.removeLive(ev.member)
 		t.addGone(n)
 		return n, changeGone, nil
 	}
 	t.live[ev.member] = n
+	if ev.goodbye {
+		t.goodbyes[ev.member] = true
+	}
 	if !wasLive {
 		t.gone = slices.DeleteFunc(t.gone, func(g Node) bool { return g.memberName() == ev.member })
 		t.noteDuplicates(n, now)
@@ -74,9 +83,16 @@ func (t *table) applyEvent(ev event, now time.Time) (Node, change, error) {
 	return n, changeUpdated, nil
 }
 
-// applyGoodbye marks a live node as Leaving. Goodbyes from other nodes are ignored.
+// applyGoodbye marks a live node as Leaving. If the news of its departure has come first, it marks the node as Left.
 func (t *table) applyGoodbye(member string) (Node, change, error) {
+	if i := slices.IndexFunc(t.gone, func(g Node) bool { return g.State == Failed && g.memberName() == member }); i >= 0 {
+		t.gone[i].State = Left
+		return t.gone[i], changeGone, nil
+	}
 	n, ok := t.live[member]
+	if ok {
+		t.goodbyes[member] = true
+	}
 	if !ok || n.State == Leaving {
 		return n, changeNone, nil
 	}
@@ -87,6 +103,7 @@ func (t *table) applyGoodbye(member string) (Node, change, error) {
 
 func (t *table) removeLive(member string) {
 	delete(t.live, member)
+	delete(t.goodbyes, member)
 	maps.DeleteFunc(t.duplicates, func(o duplicate, _ time.Time) bool { return o.a == member || o.b == member })
 }
 

@@ -72,6 +72,7 @@ func TestTable(t *testing.T) {
 		{"says goodbye", []event{eventFor(a1, false), {member: a1.memberName(), goodbye: true}}, "a/1:leaving", changeUpdated},
 		{"says goodbye and goes", []event{eventFor(a1, false), {member: a1.memberName(), goodbye: true}, eventFor(a1, true)}, "a/1:left", changeGone},
 		{"both at once", []event{eventFor(a1, false), withGoodbye(eventFor(a1, true))}, "a/1:left", changeGone},
+		{"its goodbye comes late", []event{eventFor(a1, false), eventFor(a1, true), {member: a1.memberName(), goodbye: true}}, "a/1:left", changeGone},
 		{"an unknown says goodbye", []event{{member: "x/1", goodbye: true}}, "", changeNone},
 		{"heard of only when gone", []event{eventFor(a1, true)}, "a/1:failed", changeGone},
 		{"comes back to life", []event{eventFor(a1, false), eventFor(a1, true), eventFor(a1, false)}, "a/1:up", changeJoined},

@@ -77,9 +77,13 @@ func (d *departure) awaitClaim(ctx context.Context) movewire.Reason {
 
 // makeAttempts returns the offer that a comet is ready for. It returns nil if the move has failed, or the session is taken back.
 func (d *departure) makeAttempts(ctx context.Context) *move.Offer {
-	ctx, cancel := context.WithTimeout(ctx, attemptsTime)
+	rounds := 1
+	if d.sock != nil && d.sock.isOpaque {
+		rounds = maxTakeBacks // No balancer can lead its client back here, so the session gets all of its attempts now.
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(rounds)*attemptsTime)
 	defer cancel()
-	for range maxAttempts {
+	for range rounds * maxAttempts {
 		if d.awaitClaim(ctx) != "" || d.isTakenBack() {
 			break
 		}

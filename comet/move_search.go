@@ -208,16 +208,21 @@ func (a *arrival) resultOfSearch() movewire.Result {
 	if result := a.bestAnswer(); result.Comet != "" || result.Released {
 		return result
 	}
-	if _, steady := a.mover.cluster.Links(); steady && len(a.answers) == len(a.asked) {
-		return movewire.Result{Failed: movewire.Ended}
+	if a.mover.srv.leaving.Load() {
+		return movewire.Result{} // Its links have closed during the search, so another comet has to be asked.
 	}
 	result := movewire.Result{Failed: movewire.Link}
+	links, steady := a.mover.cluster.Links()
+	if steady && len(a.answers) == len(a.asked) {
+		result.Failed = movewire.Ended
+	}
 	for tag, id := range a.mover.cluster.Others() {
 		if a.answers[id] == nil {
+			_, isLinked := links[id]
+			result.Later = result.Later || isLinked // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}
 	}
-	result.Later = len(result.Silent) > 0 && !a.haveAllLinkedAnswered()
 	return result
 }
 

@@ -144,7 +144,8 @@ func (c *Cloud) applyView(v *cluster.View) {
 			continue
 		}
 		l := c.links[u]
-		if l == nil && n.State == cluster.Up {
+		hasSessionsToMove := n.MoveKey != "" // also while it is leaving
+		if l == nil && (n.State == cluster.Up || hasSessionsToMove) {
 			l = c.ensureLink(u, "", now)
 		}
 		if l == nil {

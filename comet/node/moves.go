@@ -74,15 +74,19 @@ func (c *moveCluster) Obstacle() movewire.Reason {
 			return movewire.MixedCluster
 		case isOtherComet && other.State == cluster.Up && !hasSteppedBack:
 			why = ""
-		case isOtherComet && other.State == cluster.Failed && why != "" && c.isLinkedWith(other.URL):
-			why = movewire.Link // The gossip gives up on a paused comet within two seconds.
+		case isOtherComet && why != "" && c.mayBePaused(other):
+			why = movewire.Link
 		}
 	}
 	return why
 }
 
-func (c *moveCluster) isLinkedWith(url string) bool {
-	return slices.ContainsFunc(c.node.cloud.Peers(), func(link oort.Peer) bool { return link.URL == url && link.State == oort.Joined })
+// mayBePaused reports whether the gossip has given up on a comet, which takes about a second, while its link still stands.
+func (c *moveCluster) mayBePaused(other cluster.Node) bool {
+	isSuccessor := func(n cluster.Node) bool { return n.URL == other.URL && n.State.Live() }
+	isItsLink := func(link oort.Peer) bool { return link.URL == other.URL && link.State == oort.Joined }
+	return other.State == cluster.Failed && !slices.ContainsFunc(c.node.members.View().Nodes, isSuccessor) &&
+		slices.ContainsFunc(c.node.cloud.Peers(), isItsLink)
 }
 
 func (c *moveCluster) Links(channels ...string) (map[string]uint64, bool) {
@@ -96,7 +100,8 @@ func (c *moveCluster) Others() map[sticky.Tag]string {
 	}
 	others := map[sticky.Tag]string{}
 	for _, other := range c.node.members.View().Nodes {
-		if other.Role == cluster.RoleComet && other.State != cluster.Left && other.MoveKey != "" {
+		mayLive := other.State.Live() || c.mayBePaused(other)
+		if other.Role == cluster.RoleComet && mayLive && other.MoveKey != "" {
 			others[sticky.Tag(other.Tag)] = ids[other.URL]
 		}
 	}

@@ -318,7 +318,9 @@ func (f *Fleet) applyNode(c *Comet, n *gossipNode) {
 		c.givesDenialReason.Store(true)
 	}
 	f.setDraining(c, lifecycle.CauseSuperseded, !n.newest)
-	f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
+	if n.State.Live() { // One that falls silent while it is leaving goes on draining.
+		f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
+	}
 	if givenUp := n.State == cluster.Failed; givenUp != c.health.GivenUp {
 		c.health.GivenUp = givenUp
 		c.updateIdentityDemand()

@@ -35,7 +35,7 @@ type Cluster[S any] interface {
 	// Links returns the comets whose messages arrive here, each with a number that changes when its link breaks. It is not
 	// steady while another link is broken or joining, or one has not confirmed the channels.
 	Links(channels ...string) (links map[string]uint64, steady bool)
-	// Others returns the other comets in the gossip that take part in moves and have not left, by their tags. The Oort
+	// Others returns the other comets in the gossip that take part in moves and may be alive, by their tags. The Oort
 	// ID is empty for one to which there is no link.
 	Others() map[sticky.Tag]string
 	// IsForeign reports whether a linked server will not take part in moves, because it is not in the gossip.
