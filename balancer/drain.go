@@ -256,20 +256,22 @@ func (m *drainManager) logDrainEnd(dr *drain, what string) {
 }
 
 // closeTunnels closes the tunnels to a draining comet, including new ones, as long as another comet can
-// take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
+// take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet,
+// and for releases that the comet puts off.
 func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
+	requests := releaseRequests{}
 	for sleep.For(ctx, drainTick/2) {
 		tunnels := set.All() // before the check, so that none has opened after an undrain
 		if len(tunnels) == 0 || !dr.mayMoveClients(m.fleet.Snapshot()) {
 			continue
 		}
-		unasked := slices.DeleteFunc(tunnels, func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
+		unasked := slices.DeleteFunc(tunnels, func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None || requests[t] != nil })
 		if now := time.Now(); !now.Before(dr.lastMoveDeadline()) {
 			for _, t := range unasked {
 				ownerOfTunnel(t).noteDeparture(dr)
 			}
-			set.CloseGradually(ctx, tunnel.Draining, dr.tunnelClosePeriod(set.Len(), now), 0) // its clients subscribe in new sessions
+			m.closeLastTunnels(ctx, dr, now)
 			continue
 		}
 		for _, t := range unasked {
@@ -279,10 +281,23 @@ func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 			if !dr.mayMoveAnother(m.fleet.Snapshot()) || !dr.takeMoveToken() {
 				break
 			}
-			ownerOfTunnel(t).noteDeparture(dr)
-			t.CloseGracefully(tunnel.Draining)
+			requests.moveClient(dr, t)
 		}
+		requests.repeat(dr, dr.deadline.Sub(dr.began))
 	}
+}
+
+// closeLastTunnels closes the tunnels that are left after lastMoveDeadline, in a way that the comet cannot put off. A comet
+// that moves sessions may use the rest of the drain's time to finish their requests.
+func (m *drainManager) closeLastTunnels(ctx context.Context, dr *drain, now time.Time) {
+	set := backendOf(dr.comet).tunnels
+	period := dr.tunnelClosePeriod(set.Len(), now)
+	if m.fleet.MoveKey(dr.comet) != "" && !dr.mustForceMoves(now) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, period+drainTick) // This ends CloseGradually before it cuts tunnels off.
+		defer cancel()
+	}
+	set.CloseGradually(ctx, tunnel.Draining, period, 0) // its clients subscribe in new sessions
 }
 
 // canAdviseHandshake reports whether a tunnel's client can be told to handshake. That takes a /meta/connect on the

@@ -42,9 +42,10 @@ type rebalanceRound struct {
 
 // moveSource is a comet that gives clients away.
 type moveSource struct {
-	drain   *drain          // paces the moves and ends the old sessions; the comet's backend does not know of it
-	tunnels []tunnel.Closer // those yet to be considered; owned by the rebalancer's goroutine
-	left    int             // guarded by rebalanceRound.mu
+	drain    *drain          // paces the moves and ends the old sessions; the comet's backend does not know of it
+	tunnels  []tunnel.Closer // those yet to be considered; owned by the rebalancer's goroutine
+	requests releaseRequests // owned by the same goroutine
+	left     int             // guarded by rebalanceRound.mu
 }
 
 // moveTarget is a comet that takes clients.
@@ -70,7 +71,7 @@ func (m *drainManager) newRebalanceRound(comets []*fleet.Comet, loads []rebalanc
 		case n < 0:
 			dr := newDrain(c, m.live.conf(), int64(-n), arrivals)
 			dr.forRebalance = true
-			ro.sources = append(ro.sources, &moveSource{drain: dr, tunnels: backendOf(c).tunnels.All(), left: -n})
+			ro.sources = append(ro.sources, &moveSource{drain: dr, tunnels: backendOf(c).tunnels.All(), requests: releaseRequests{}, left: -n})
 		case n > 0:
 			ro.targets = append(ro.targets, &moveTarget{comet: c, load: loads[i], quota: n})
 		}
@@ -169,6 +170,7 @@ func (ro *rebalanceRound) progress() (moved, left, travelling int) {
 // moveTunnels moves the WebSockets of s whose turn has come. It gives s up when no client is left there that could move.
 func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 	c := s.drain.comet
+	s.requests.repeat(s.drain, ticketLifetime/2) // A client that is put off for longer stays.
 	if ro.sourceOf(c) == nil {
 		return
 	}
@@ -185,8 +187,7 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 			s.drain.returnMoveToken()
 			return
 		}
-		o.noteDeparture(s.drain)
-		t.CloseGracefully(tunnel.Draining)
+		s.requests.moveClient(s.drain, t)
 	}
 	if all, fixed := n.countPollers(c); all == fixed {
 		ro.mu.Lock()

@@ -88,7 +88,7 @@ func (s *webSocket) TryDetach(why tunnel.CloseReason, code wsframe.Code) (last [
 func (s *webSocket) noteTrail() {
 	s.reattach.trail = trail{absence: s.owner.absence, at: s.owner.comet}
 	switch s.owner.absence {
-	case movewire.Departed:
+	case movewire.Departed, movewire.Finished:
 		s.reattach.trail.absence = movewire.Released
 		s.reattach.departed = s.session
 	case "":

@@ -113,6 +113,10 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	}
 	owner := b.newTunnelOwner(rq, d, client, end)
 	sides := b.tunnelSides(ctx.Conn(), w)
+	answer, hasBarrier := headers.CutBarrier(answer)
+	if hasBarrier {
+		sides.BarrierKey = b.fleet.MoveKey(d.Comet)
+	}
 	if s := b.attachWebSocket(rq, owner, answer); s != nil {
 		sides.Reattacher = s
 		owner.socket = s
@@ -263,9 +267,12 @@ func (o *tunnelOwner) ReleaseOrder() string {
 }
 
 // OnCometClose notes whether the session goes on elsewhere.
-func (o *tunnelOwner) OnCometClose(reason []byte) {
+func (o *tunnelOwner) OnCometClose(reason []byte, isAtBarrier bool) {
 	if o.b.fleet.MoveKey(o.comet) != "" {
 		o.absence = movewire.ParseAbsence(string(reason))
+	}
+	if isAtBarrier && o.absence == movewire.Finished {
+		o.socket.dialogue.NoteAllServed()
 	}
 }
 

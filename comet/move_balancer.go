@@ -34,6 +34,7 @@ func (m *mover) readBalancerHeader(ctx *fasthttp.RequestCtx) (r movewire.Request
 	if len(value) > n {
 		r.Verb, r.ClientID = movewire.ParseArguments(string(value[n:]))
 	}
+	r.OffersBarrier = ctx.IsGet() && headerContains(&ctx.Request.Header, movewire.Header, movewire.Barrier)
 	return r
 }
 
@@ -90,7 +91,7 @@ func (x *exchange) enterSession(id string, beforeWait func()) movewire.Absence {
 		case session == nil:
 			return ""
 		}
-		switch mv := session.enterExchange(x.viaBalancer); {
+		switch mv := session.enterExchange(x.viaBalancer, x.sock); {
 		case mv == nil:
 			x.session = session
 			x.entered = session

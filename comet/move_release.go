@@ -3,31 +3,94 @@ package comet
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
-	"slices"
+	"time"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // How the old comet stops serving a released session: its requests end, and its WebSocket closes.
 
-// finishServing lets the requests, calls and appends end that began before the release. Then it closes the WebSocket, so that
-// their replies come before the close frame.
+const (
+	// barrierPatience is how long an idle socket waits for a frame that the balancer owes it. The barrier's ping may be
+	// stuck behind messages that the client reads slowly, or its pong behind a message that the client does not finish.
+	barrierPatience = 2 * time.Second
+	// callPatience is how long after a release remote calls may keep the client's next messages waiting.
+	callPatience = 3 * time.Second
+)
+
+// finishServing lets the requests, calls and appends end that began before the release or the barrier. Then it closes the
+// WebSocket, so that their replies come before the close frame. After movewire.Busy, the session can be served again.
 func (d *departure) finishServing(ctx context.Context) movewire.Reason {
+	switch why := d.finishRequests(ctx); {
+	case why == movewire.Timeout && d.sock == nil:
+		return movewire.Busy // Replies over HTTP still reach the client.
+	case why != "":
+		d.session.failCalls()
+		return why
+	}
+	if d.sock != nil {
+		if why := d.closeSocket(ctx); why != "" {
+			return why
+		}
+	}
+	if d.session.hasCalls() {
+		return movewire.Busy
+	}
+	return ""
+}
+
+// finishRequests waits until the session accepts no more frames, and nothing but a long remote call is under way.
+func (d *departure) finishRequests(ctx context.Context) movewire.Reason {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	if why := d.mover.await(ctx, d.sessionMove, d.session.isAtRest); why != "" {
-		d.session.failCalls()
-		return replaceTimeout(why, movewire.Busy)
+	began := time.Now()
+	var isBarrierAhead bool
+	mayProceed := func() bool {
+		// A frame that is under way may bind another socket, so the socket is looked at last.
+		isIdle := !d.session.hasRequests()
+		awaitsCalls := d.session.hasCalls() && time.Since(began) < callPatience
+		d.sock = cmp.Or(d.session.socket(), d.sock)
+		isBarrierAhead = d.sock != nil && d.sock.barrierState() == barrierAhead
+		return isBarrierAhead || (isIdle && !awaitsCalls && !d.session.hasRequests())
 	}
-	d.sock = cmp.Or(d.session.socket(), d.sock)
-	if d.sock == nil {
-		return ""
+	for {
+		if why := d.mover.await(ctx, d.sessionMove, mayProceed); why != "" || !isBarrierAhead {
+			return why
+		}
+		d.awaitBarrier(ctx)
+	}
+}
+
+// awaitBarrier asks the balancer to stop forwarding, and waits for its answer. Afterwards the socket serves no more frames.
+func (d *departure) awaitBarrier(ctx context.Context) {
+	k := d.sock
+	defer k.settleBarrier(barrierNone)
+	k.pingBalancer(movewire.BarrierPing)
+	isSettled := func() bool { return k.barrierState() != barrierAhead || k.isClosing() }
+	for ctx.Err() == nil {
+		round, cancel := context.WithTimeout(ctx, barrierPatience)
+		d.await(round, nil, isSettled)
+		cancel()
+		mayBeBehindRequest := !isSettled() && d.failed() == "" && d.session.hasRequests()
+		if !mayBeBehindRequest {
+			return
+		}
+	}
+}
+
+// closeSocket closes the WebSocket, and waits for proof that all its messages were passed on. It has a time limit of its own,
+// so that the barrier takes no time from a client that reads slowly.
+func (d *departure) closeSocket(ctx context.Context) movewire.Reason {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	absence := movewire.Finished
+	if d.sock.barrierState() != barrierReached {
+		absence = movewire.Departed
+		d.session.failCalls() // Otherwise the balancer would reply to them, and their results would be second replies.
 	}
 	d.isInStep = d.session.isInStep()
-	d.sock.close(wsframe.Restart, string(movewire.Departed))
+	d.sock.close(wsframe.Restart, string(absence))
 	if why := d.await(ctx, nil, d.sock.hasEnded); why != "" {
 		return replaceTimeout(why, movewire.Connection)
 	}
@@ -35,15 +98,16 @@ func (d *departure) finishServing(ctx context.Context) movewire.Reason {
 		return movewire.Connection // what was written to it may be lost
 	}
 	d.session.noteWrittenAsArrived(d.isInStep)
+	d.seen = time.Now()
 	return ""
 }
 
-// isAtRest reports whether nothing is under way for the session that could change it, or that its client awaits a reply to.
-func (s *session) isAtRest() bool {
+// hasRequests reports whether a request, a frame or an append of the session is under way.
+func (s *session) hasRequests() bool {
 	s.mu.Lock()
 	hasExchanges := s.exchanges > 0
 	s.mu.Unlock()
-	return !hasExchanges && !s.hasCalls() && !s.hasAppends()
+	return hasExchanges || s.hasAppends()
 }
 
 // isInStep reports whether the session's client counts its messages, and gets all that it has yet to count over its present WebSocket.
@@ -68,11 +132,11 @@ func (s *session) noteWrittenAsArrived(isInStep bool) {
 }
 
 // enterExchange begins a request or frame of the session, after which leaveExchange must follow. If the session is moving,
-// it returns that move instead.
-func (s *session) enterExchange(viaBalancer bool) *sessionMove {
+// it returns that move instead, unless the frame has come before the barrier of its socket k.
+func (s *session) enterExchange(viaBalancer bool, k *socket) *sessionMove {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if mv := s.move.Load(); mv != nil {
+	if mv := s.move.Load(); mv != nil && !s.isBeforeBarrierLocked(k) {
 		return mv
 	}
 	s.exchanges++
@@ -96,28 +160,42 @@ func (s *session) leaveExchange() {
 	}
 }
 
-// dropIfReleased drops a frame that the client has sent before it could see its socket close for a move, and reports whether it did.
-func (k *socket) dropIfReleased(messages []bayeux.Message) bool {
-	if k.srv.mover == nil {
+// handleBalancerPing reports whether the text of a ping asks for the release of the socket's session, and acts on it.
+func (k *socket) handleBalancerPing(text []byte) bool {
+	switch m := k.srv.mover; {
+	case m == nil:
+		return false
+	case equalsSecret(text, movewire.ReleaseRequest(m.key)):
+		k.handleReleaseRequest()
+	case equalsSecret(text, movewire.ReleaseText(m.key)):
+		k.handleReleaseOrder()
+	default:
 		return false
 	}
-	mv := k.currentMove()
-	if mv != nil && slices.ContainsFunc(messages, changesSession) {
-		mv.fail(movewire.Subscription)
-	}
-	return mv != nil
+	return true
 }
 
-// handleReleaseOrder reports whether the text of a ping orders the release of the socket's session, and carries that out.
-func (k *socket) handleReleaseOrder(text []byte) bool {
-	m := k.srv.mover
-	if m == nil || subtle.ConstantTimeCompare(text, []byte(movewire.ReleaseText(m.key))) == 0 {
-		return false
+// handleReleaseRequest releases the socket's session if that is possible now. An obstacle that may pass needs no answer,
+// because the balancer asks again.
+func (k *socket) handleReleaseRequest() {
+	if k.currentMove() != nil {
+		return
 	}
+	if session := k.currentSession(); session != nil && !session.peer {
+		if isReleased, mayPass := k.srv.mover.tryRelease(session); isReleased || mayPass {
+			return
+		}
+	}
+	k.pingBalancer(movewire.UnmovablePing)
+}
+
+// handleReleaseOrder releases the socket's session, or else dismisses it.
+func (k *socket) handleReleaseOrder() {
+	m := k.srv.mover
 	session := k.currentSession()
 	if session == nil || session.peer {
 		k.close(wsframe.GoingAway, "")
-		return true
+		return
 	}
 	if !k.isTakenAway {
 		k.isTakenAway = true
@@ -127,7 +205,6 @@ func (k *socket) handleReleaseOrder(text []byte) bool {
 			}
 		})
 	}
-	return true
 }
 
 // setMove notes that the socket's session has been released.

@@ -14,9 +14,15 @@ import (
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
+// balancerUpgrade is what a socket inherits from an upgrade that has come through a balancer.
+type balancerUpgrade struct {
+	movewire.Request
+	reservation *reservation
+}
+
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
-func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener caller, balancer movewire.Request, from *requestInfo, forwarded *forwardedAddr) {
+func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener caller, balancer balancerUpgrade, from *requestInfo, forwarded *forwardedAddr) {
 	first := readBuffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
@@ -30,6 +36,10 @@ func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener calle
 	k.viaBalancer = balancer.Key != ""
 	k.isOpaque = balancer.Verb == movewire.Opaque
 	k.isKept = balancer.Verb == movewire.Kept
+	k.reservation = balancer.reservation
+	if balancer.OffersBarrier {
+		k.barrier = barrierAhead
+	}
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = conn.Write(wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"))
@@ -89,6 +99,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, options frame
 	}
 	if x.session != nil {
 		k.switchSession(x.session, messages)
+		k.endReservation()
 	}
 	x.handleMessages(messages)
 	if k.hadSession && len(x.replies) == 1 && isPermanentDenial(&x.replies[0]) {
@@ -191,7 +202,8 @@ func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, opener caller) {
 	}
 
 	balancer := s.mover.readBalancerHeader(ctx)
-	if absence := s.mover.absenceOf(ctx, balancer.ClientID); absence != "" {
+	reserved, absence := s.mover.reserveSession(ctx, balancer)
+	if absence != "" {
 		refuseMisdirected(ctx, absence)
 		return
 	}
@@ -210,9 +222,12 @@ func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, opener caller) {
 	if protocol != "" {
 		to.Set(wsframe.HeaderProtocol, protocol)
 	}
+	if balancer.OffersBarrier {
+		to.Set(movewire.Header, movewire.Barrier)
+	}
 	request, forwarded, ownsConn := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx)
 	serve := func(conn net.Conn) {
-		s.serveSocket(conn, extension != "", ownsConn, opener, balancer, request, forwarded)
+		s.serveSocket(conn, extension != "", ownsConn, opener, balancerUpgrade{balancer, reserved}, request, forwarded)
 	}
 	if c := httpConnOf(ctx); c != nil {
 		c.upgraded = serve

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
@@ -59,6 +58,7 @@ type socket struct {
 	limit          int             // of a message, in bytes; the decoder reads more
 	oversized      *time.Timer     // runs while a message over that limit is read
 	burst          *subscribeBurst // nil unless the latest frames were subscribes
+	reservation    *reservation    // of the upgrade, until the first frame of a session; usually nil
 	resetCheckedAt time.Time       // when the connection was last found not to be reset
 	hadSession     bool            // it has served a session, so what its upgrade says may be out of date
 	isTakenAway    bool            // a balancer has ordered the release or dismissal of its session
@@ -84,6 +84,7 @@ type socket struct {
 	resumed chan struct{}  // the reading goroutine waits for the replies to leave
 	largest sentMessage    // written by the writer alone
 
+	barrier        barrierState
 	writing        bool // the writer is running or scheduled
 	reading        bool // the reader is running or scheduled
 	peerClosed     bool // the client has hung up; read on to EOF
@@ -149,49 +150,6 @@ func (k *socket) startWriterLocked() {
 	} else {
 		go k.Run()
 	}
-}
-
-// queueReplies queues the replies of one frame.
-func (k *socket) queueReplies(replies ...bayeux.Reply) {
-	const usualReply = 96 // bytes
-	buf := append(make([]byte, 0, usualReply*len(replies)), '[')
-	for i := range replies {
-		if i > 0 {
-			buf = append(buf, ',')
-		}
-		buf = replies[i].AppendJSON(buf)
-	}
-	k.queueFrame(wsframe.TextFrame(k.deflate && len(buf) >= deflateFrom, append(buf, ']')))
-}
-
-// queueFrame queues a frame. A client that has hung up is read to the end without throttling, and what is unsent
-// then is discarded; so its replies beyond replyLimit are not kept in the first place.
-func (k *socket) queueFrame(frame []byte) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	isAbandoned := k.peerClosed && k.isReaderPausedLocked()
-	if k.writeClosed || k.closeFrame != nil || isAbandoned {
-		return
-	}
-	if k.replies == nil {
-		k.replies = frame
-	} else {
-		k.replies = append(k.replies, frame...)
-	}
-	k.unsent += len(frame)
-	k.wakeWriterLocked()
-}
-
-// queuePong queues a pong, replacing any unsent one: only the newest ping needs an answer (RFC 6455,
-// section 5.5.3). So a client that pings without reading cannot fill a buffer.
-func (k *socket) queuePong(frame []byte) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.writeClosed || k.closeFrame != nil {
-		return
-	}
-	k.pong = frame
-	k.wakeWriterLocked()
 }
 
 // close ends the connection after what is queued, with a close frame. The first

@@ -189,10 +189,11 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 	}
 	switch got.Op {
 	case wsframe.OpPing:
-		if !k.handleReleaseOrder(got.Payload) {
+		if !k.handleBalancerPing(got.Payload) {
 			k.queuePong(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, got.Payload))
 		}
 	case wsframe.OpPong:
+		k.handleBarrierPong(got.Payload)
 		if session := k.currentSession(); session != nil && session.peer {
 			session.handleReceipt(string(got.Payload))
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // clientText is a text message as a client sends it.
@@ -218,7 +217,7 @@ func FuzzSocket(f *testing.F) {
 				all, _ := io.ReadAll(client)
 				heard <- all
 			}()
-			s.serveSocket(conn, true, true, callerBrowser, movewire.Request{}, nil, nil)
+			s.serveSocket(conn, true, true, callerBrowser, balancerUpgrade{}, nil, nil)
 			deflate, piece := shape&1 != 0, 1+int(shape>>1)*int(shape>>1)
 			send := func(p []byte) {
 				for part := range slices.Chunk(p, piece) {

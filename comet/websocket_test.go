@@ -18,7 +18,6 @@ import (
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 func TestSocket(t *testing.T) {
@@ -191,7 +190,7 @@ func TestSocketThatComesTooLateIsClosed(t *testing.T) {
 		f := start(t, nil)
 		f.stop()
 		conn, client := net.Pipe()
-		go f.serveSocket(conn, false, true, callerBrowser, movewire.Request{}, nil, nil)
+		go f.serveSocket(conn, false, true, callerBrowser, balancerUpgrade{}, nil, nil)
 		got, err := io.ReadAll(client)
 		if want := wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("got %q and the error %v, want %q", got, err, want)

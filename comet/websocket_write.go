@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
 // inFlightWrite is the data that a writer has taken, in sending order: a pong, messages leased from a
@@ -31,6 +33,49 @@ type inFlightWrite struct {
 var writePool = sync.Pool{New: func() any { return new(inFlightWrite) }}
 
 func (w *inFlightWrite) isEmpty() bool { return len(w.head)+len(w.messages)+len(w.tail) == 0 }
+
+// queueReplies queues the replies of one frame.
+func (k *socket) queueReplies(replies ...bayeux.Reply) {
+	const usualReply = 96 // bytes
+	buf := append(make([]byte, 0, usualReply*len(replies)), '[')
+	for i := range replies {
+		if i > 0 {
+			buf = append(buf, ',')
+		}
+		buf = replies[i].AppendJSON(buf)
+	}
+	k.queueFrame(wsframe.TextFrame(k.deflate && len(buf) >= deflateFrom, append(buf, ']')))
+}
+
+// queueFrame queues a frame. A client that has hung up is read to the end without throttling, and what is unsent
+// then is discarded; so its replies beyond replyLimit are not kept in the first place.
+func (k *socket) queueFrame(frame []byte) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	isAbandoned := k.peerClosed && k.isReaderPausedLocked()
+	if k.writeClosed || k.closeFrame != nil || isAbandoned {
+		return
+	}
+	if k.replies == nil {
+		k.replies = frame
+	} else {
+		k.replies = append(k.replies, frame...)
+	}
+	k.unsent += len(frame)
+	k.wakeWriterLocked()
+}
+
+// queuePong queues a pong, replacing any unsent one: only the newest ping needs an answer (RFC 6455,
+// section 5.5.3). So a client that pings without reading cannot fill a buffer.
+func (k *socket) queuePong(frame []byte) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.writeClosed || k.closeFrame != nil {
+		return
+	}
+	k.pong = frame
+	k.wakeWriterLocked()
+}
 
 // Run is the writer. It writes until nothing is pending, its turn is over, or the send buffer is full. In
 // the last case it runs again when the connection is writable.

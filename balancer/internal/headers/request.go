@@ -210,6 +210,9 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 		dst = append(dst, movewire.Header+": "...)
 		dst = append(dst, r.Move...)
 		dst = append(dst, "\r\n"...)
+		if r.Readable {
+			dst = append(dst, barrierLine...)
+		}
 	}
 	if r.IDHeader != "" {
 		dst = AppendLine(dst, r.IDHeader, r.ID.Bytes())

@@ -101,5 +101,5 @@ func expectCloseFrame(t *testing.T, comet io.Reader, why CloseReason) {
 	}
 }
 
-func (o *owner) ReleaseOrder() string { return o.releaseOrder }
-func (o *owner) OnCometClose([]byte)  {}
+func (o *owner) ReleaseOrder() string      { return o.releaseOrder }
+func (o *owner) OnCometClose([]byte, bool) {}

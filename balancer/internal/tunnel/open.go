@@ -19,6 +19,8 @@ type Sides struct {
 	// Reattacher lets the client continue with another comet. If it is nil, the client's WebSocket ends with
 	// the tunnel. It is used only if a loop carries the tunnel.
 	Reattacher Reattacher
+	// BarrierKey is the comet's key for moves if it has accepted the barrier, and otherwise empty.
+	BarrierKey string
 
 	// Release gives up Comet. It is called at the end.
 	Release func()
@@ -36,7 +38,8 @@ type Opening struct {
 
 // Open opens a tunnel. limit is how long a write to either side may make no progress.
 func Open(sides Sides, limit time.Duration, owner Owner) *Opening {
-	return &Opening{Tunnel: &Tunnel{opened: time.Now(), writeTimeout: limit, owner: owner, release: sides.Release}, sides: sides}
+	t := &Tunnel{opened: time.Now(), writeTimeout: limit, owner: owner, barrierKey: sides.BarrierKey, release: sides.Release}
+	return &Opening{Tunnel: t, sides: sides}
 }
 
 // Abandon ends a tunnel that was never started.

@@ -41,45 +41,8 @@ type Verdict struct {
 	Later []byte // the end of the bytes, which FromClient has not got to and is to be given again
 }
 
-// closeCode returns the code of the comet's close frame at the start of p. It is not ok if p ends before the code.
-func closeCode(p []byte) (code wsframe.Code, ok bool) {
-	const header, withCode = 2, 4
-	switch {
-	case len(p) < header:
-		return 0, false
-	case p[1] < withCode-header || p[1] > wsframe.MaxControl:
-		return wsframe.NoStatus, true
-	case len(p) < withCode:
-		return 0, false
-	}
-	return wsframe.CodeOf(p[header:withCode]), true
-}
-
-// closeReasonOf returns the reason of the comet's close frame at the start of p, or nil if p ends before it does.
-func closeReasonOf(p []byte) []byte {
-	const header = 2
-	if len(p) < header || int(p[1]) > len(p)-header || p[1] > wsframe.MaxControl {
-		return nil
-	}
-	return wsframe.ReasonOf(p[header : header+int(p[1])])
-}
-
 // asLoopDriver returns the driver of a relay that has a reattacher.
 func (r *relay) asLoopDriver() *loopDriver { return r.driver.(*loopDriver) }
-
-// handleCometClose handles the comet's own close frame at the start of p.
-func (r *relay) handleCometClose(p []byte) bool {
-	code, ok := closeCode(p)
-	switch {
-	case !ok:
-		r.closeLen = uint8(copy(r.closeStart[:], p))
-		return true
-	case r.tryDetach(code):
-		return !r.finished
-	}
-	r.cometFrames.Feed(p)
-	return r.write(&r.down, p) && (r.GracefulReason() == None || r.applyPendingClose())
-}
 
 // canAdviseHandshake reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
 func (r *relay) canAdviseHandshake() bool {
@@ -87,17 +50,19 @@ func (r *relay) canAdviseHandshake() bool {
 }
 
 // isClientReadPaused reports whether the client's bytes are left in its socket. They wait there behind bytes that are held back,
-// or for the last message of a draining comet that has been sent a close frame.
+// behind the barrier, or for the last message of a draining comet that has been sent a close frame.
 func (r *relay) isClientReadPaused() bool {
 	awaitsLastMessage := r.late != nil && !r.cannotDetach && r.canAdviseHandshake()
-	return r.held != nil || awaitsLastMessage
+	return r.held != nil || r.barrier == barrierClosed || awaitsLastMessage
 }
 
 // forwardFromClient forwards bytes from the client, through the reattacher if there is one.
 func (r *relay) forwardFromClient(p []byte) bool {
 	if r.reattacher != nil {
-		v := r.reattacher.FromClient(p, r.driver.now(), r.canSwitchComet())
 		client := &r.asLoopDriver().client
+		n := r.bytesBeforeSignal(p)
+		client.PushBack(p[n:])
+		v := r.reattacher.FromClient(p[:n], r.driver.now(), r.canSwitchComet())
 		client.Spend(v.Work)
 		client.PushBack(v.Later)
 		p = v.Pass
@@ -105,7 +70,11 @@ func (r *relay) forwardFromClient(p []byte) bool {
 			return r.redirectClient()
 		}
 	}
-	return len(p) == 0 || r.holdsBack(p) || r.forward(&r.up, p)
+	isOpen := len(p) == 0 || r.holdsBack(p) || r.forward(&r.up, p)
+	if isOpen {
+		r.sendDueSignal()
+	}
+	return isOpen
 }
 
 // canSwitchComet reports whether another comet could take over the stream to the client now.

@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -59,15 +58,16 @@ type relay struct {
 	cometFrames, clientFrames wsframe.Follower // track the frames read from down and up, respectively
 	cometUnwritable           bool             // the comet accepts no more data, so the client's is dropped
 	closing                   bool             // the graceful close requested by CloseGracefully has begun
-	hasPinged                 bool             // the comet has been asked by a ping to close
+	cometWillClose            bool             // the comet has been asked by a ping to close, or has asked for the barrier
+	hasRequested              bool             // the comet has been sent a request to release the session
 	overdue                   bool             // the comet did not answer in time
 	finalSent                 bool             // the client's final frames are written or buffered
 	cometHealthy              bool             // the reason for closing is one that leaves the comet healthy
 	detaching                 bool             // the client goes to the reattacher once its buffer is flushed
 	cannotDetach              bool             // the client will not continue without the comet
-	closeStart                [3]byte          // the start of the comet's close frame, until its code has arrived
-	closeLen                  uint8            // bytes in closeStart
+	barrier                   barrierState
 	finished                  bool
+	partialControl            string        // the start of a control frame of the comet, until the frame is whole
 	late                      *lateMessages // nil until the comet is sent a close frame
 	held                      *heldBytes    // nil unless bytes of the client wait
 }
@@ -214,7 +214,7 @@ func (r *relay) forward(d *stream, p []byte) bool {
 		return r.closeIfBothEnded()
 	case r.finalSent:
 		return true
-	case r.late != nil || r.reattacher != nil:
+	case r.late != nil || r.reattacher != nil || r.HasBarrier():
 		return r.forwardUntilClose(p)
 	}
 	r.owner.OnCometData()
@@ -222,43 +222,10 @@ func (r *relay) forward(d *stream, p []byte) bool {
 	return r.write(d, p) && (r.GracefulReason() == None || r.applyPendingClose())
 }
 
-// forwardUntilClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
-// completes, or the client moves to another comet, or the frame is forwarded too.
-func (r *relay) forwardUntilClose(p []byte) bool {
-	if r.closeLen > 0 {
-		p, r.closeLen = slices.Concat(r.closeStart[:r.closeLen], p), 0
-	}
-	mayLeave := r.canSwitchComet()
-	n, messages, found := r.cometFrames.FeedUntilClose(p)
-	if r.reattacher != nil {
-		v := r.reattacher.FromComet(p[:n], mayLeave)
-		r.asLoopDriver().comet.Spend(v.Work)
-		if v.Leaves {
-			return r.redirectClient()
-		}
-	}
-	r.owner.OnCometData()
-	r.countMessages(messages)
-	if found {
-		r.owner.OnCometClose(closeReasonOf(p[n:]))
-	}
-	switch {
-	case !r.write(&r.down, p[:n]):
-		return false
-	case found && r.late != nil:
-		return r.handleCloseReply()
-	case found:
-		return r.handleCometClose(p[n:])
-	case r.late != nil:
-		return !r.overdue || r.applyPendingClose()
-	}
-	return r.GracefulReason() == None || r.applyPendingClose()
-}
-
 // forwardToComet forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
 // tunnel is closing, more data from the client does not extend the client's deadline.
 func (r *relay) forwardToComet(p []byte) bool {
-	if r.GracefulReason() == None || r.closeReason() != None || r.finalSent || r.hasPinged {
+	if r.GracefulReason() == None || r.closeReason() != None || r.finalSent || r.cometWillClose {
 		r.countMessages(r.clientFrames.Feed(p))
 		return r.write(&r.up, p)
 	}

@@ -17,6 +17,7 @@ func (r *relay) applyPendingClose() bool {
 	if r.held != nil && r.closeReason() == None {
 		return r.reviewHeld()
 	}
+	r.sendDueSignal()
 	if r.GracefulReason() != None && r.closeReason() == None {
 		r.advanceClose()
 	}
@@ -51,24 +52,21 @@ func (r *relay) sendCloseToComet() {
 		r.closing = true
 		r.setAnswerTimeout()
 	}
-	if r.late != nil || r.hasPinged || r.cometUnwritable || r.up.atEOF || !r.clientFrames.AtMessageBoundary() || r.cometFrames.Closed() {
+	if r.late != nil || r.cometWillClose || r.cometUnwritable || r.up.atEOF || !r.clientFrames.AtMessageBoundary() || r.cometFrames.Closed() {
 		return
 	}
 	why, order := r.GracefulReason(), ""
 	if why == Draining {
 		order = r.owner.ReleaseOrder()
 	}
-	r.hasPinged = order != ""
-	var bye []byte
-	if r.hasPinged {
-		bye = wsframe.Masked(wsframe.Message{Op: wsframe.OpPing, Payload: []byte(order)})
-	} else {
-		r.late = new(newLateMessages(r.owner))
-		bye = why.cometCloseFrame()
-	}
+	r.cometWillClose = order != ""
 	r.setAnswerTimeout()
-	r.in -= int64(len(bye))
-	r.write(&r.up, bye) // if the comet is gone, a read will notice
+	if r.cometWillClose {
+		r.sendSignal(wsframe.OpPing, order)
+		return
+	}
+	r.late = new(newLateMessages(r.owner))
+	r.writeOwnFrame(why.cometCloseFrame())
 }
 
 // setAnswerTimeout sets the deadline for the comet to answer, or for the client to finish its message. While
@@ -76,7 +74,9 @@ func (r *relay) sendCloseToComet() {
 func (r *relay) setAnswerTimeout() {
 	switch {
 	case r.up.backlog != nil:
-	case r.canAdviseHandshake(), r.hasPinged:
+	case r.cometWillClose && r.HasBarrier():
+		r.driver.setTimeout(cometSide, barrierTime)
+	case r.canAdviseHandshake(), r.cometWillClose:
 		r.driver.setTimeout(cometSide, handOverTime)
 	default:
 		r.driver.setTimeout(cometSide, answerTime)
@@ -100,7 +100,7 @@ func (r *relay) handleEOF(d *stream) bool {
 		return r.halfCloseComet()
 	case r.finalSent:
 		return r.closeIfBothEnded()
-	case r.late != nil, r.hasPinged:
+	case r.late != nil, r.cometWillClose:
 		r.completeGracefulClose()
 	}
 	return r.endClientStream()
@@ -140,6 +140,9 @@ func (r *relay) endClientStream() bool {
 		return !r.finished
 	}
 	r.cannotDetach = true
+	if !r.openBarrier() {
+		return false
+	}
 	r.dropHeld()
 	if !r.readLateMessages() {
 		return true
@@ -245,7 +248,7 @@ func (r *relay) handleTimeout(d *stream) bool {
 		return r.endClientStream()
 	case !toClient && r.closing && !r.finalSent:
 		r.overdue = true
-		return r.applyPendingClose()
+		return r.openBarrier() && r.applyPendingClose()
 	}
 	return true
 }

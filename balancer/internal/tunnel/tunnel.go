@@ -31,6 +31,7 @@ type Tunnel struct {
 	opened       time.Time
 	writeTimeout time.Duration // how long a write to either side may make no progress
 	owner        Owner
+	barrierKey   string // see Sides
 	release      func() // releases the comet connection; called before Owner.OnEnd
 
 	driver  driver // fixed once started is set
@@ -40,6 +41,8 @@ type Tunnel struct {
 	reason   atomic.Uint32 // the CloseReason passed to CloseNow; None until then
 	graceful atomic.Uint32 // the CloseReason passed to CloseGracefully
 	started  atomic.Bool
+	// isRequestDue is set from RequestRelease until the request is sent.
+	isRequestDue atomic.Bool
 }
 
 // Owner receives the events of a tunnel that it opened. The driver calls its methods, which must not
@@ -56,8 +59,9 @@ type Owner interface {
 	Refuse(message []byte) (answer []byte)
 	// ReleaseOrder returns the text with which a draining comet is told to release the session, or nothing if it cannot.
 	ReleaseOrder() string
-	// OnCometClose is called with the reason in the comet's close frame, if all of that frame has come at once.
-	OnCometClose(reason []byte)
+	// OnCometClose is called with the reason in the comet's close frame. isAtBarrier says that the comet has been sent
+	// the answer to its barrier, and nothing since.
+	OnCometClose(reason []byte, isAtBarrier bool)
 	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
 	OnPanic(p *panicguard.Panic)
 	// OnEnd is called once, when both directions have ended. why is the reason the tunnel was shut, or

@@ -15,6 +15,8 @@
 //     accept client_no_context_takeover;
 //   - the comet died within a message. Within a frame, the connection ends without a close frame.
 //
+// The limits on replies do not apply after [Dialogue.NoteAllServed].
+//
 // # Work
 //
 // The work of each call is bounded (see [Progress]), and a panic of its parsers is marked for package panicguard.
@@ -51,6 +53,7 @@ type Dialogue struct {
 	untrackedUntil  int64   // until when the client may await a reply that is not tracked, in Unix nanoseconds
 	ping            *string // the payload of the client's last ping, until the comet answers it
 	session         string  // see TakeConnectedSession
+	mayHideConnect  bool    // a /meta/connect may be among the messages that are not tracked
 	handshakeUnseen bool    // the reply to the last handshake was not seen
 	opaque          bool    // compressed messages of the comet cannot be read
 	cometCompressed bool    // the comet has sent a compressed message
@@ -166,6 +169,7 @@ func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s Clien
 			d.ping = new(string(m.Payload))
 		case m.Op < wsframe.OpClose && !ok:
 			s.Unread = true
+			d.mayHideConnect = true
 			d.untrackedUntil = now.Add(replyTimeout).UnixNano()
 		}
 		return !s.Handshake
@@ -188,8 +192,10 @@ func (d *Dialogue) noteRequest(o *scanner.Outline, now time.Time) {
 		d.connects, d.acks, d.delivered = true, bytes.Contains(o.Ext, ackField), false
 		if len(o.ID) <= maxID {
 			d.connectID = string(o.ID)
+			d.mayHideConnect = false
 			return
 		}
+		d.mayHideConnect = true
 	}
 	if len(o.ID) > 0 && (d.opaque || !d.pending.add(o, now)) {
 		d.untrackedUntil = now.Add(replyTimeout).UnixNano()

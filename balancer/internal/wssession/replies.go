@@ -18,6 +18,16 @@ func (d *Dialogue) Pong() (frame []byte) {
 	return frame
 }
 
+// NoteAllServed records the comet's word that only a /meta/connect is left to reply to. It then does not matter whether
+// the other messages were too many to track, or their replies too long to read.
+func (d *Dialogue) NoteAllServed() {
+	if d.mayHideConnect {
+		return
+	}
+	d.pending.removeFunc(func(*request) bool { return true })
+	d.untrackedUntil = 0
+}
+
 // CanReplyToPending reports whether the messages that the comet left unanswered can be replied to. They cannot if the
 // client is leaving, may be waiting for a reply that cannot be given, or may have had one of the replies already.
 func (d *Dialogue) CanReplyToPending(now time.Time) bool {

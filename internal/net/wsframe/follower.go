@@ -88,12 +88,14 @@ func (f *Follower) updateState(first byte) {
 	}
 }
 
-// FeedUntilClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
-// begin in them, and whether it found a close frame.
-func (f *Follower) FeedUntilClose(p []byte) (n, messages int, found bool) {
+// FeedUntilControl consumes p up to a close frame, or up to a ping if stopsAtPing is set. It returns the number of bytes
+// consumed, how many messages begin in them, and whether it found such a frame.
+func (f *Follower) FeedUntilControl(p []byte, stopsAtPing bool) (n, messages int, found bool) {
 	defer panicguard.Mark()
 	for n < len(p) {
-		if f.AtFrameBoundary() && p[n]&opcodeBits == OpClose {
+		op := p[n] & opcodeBits
+		isWanted := op == OpClose || (stopsAtPing && op == OpPing)
+		if isWanted && f.AtFrameBoundary() {
 			return n, messages, true
 		}
 		size, begins := f.consumeFrame(p[n:])

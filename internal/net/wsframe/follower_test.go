@@ -178,16 +178,16 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// FeedUntilClose finds a close frame where there is one, however the stream is cut.
+// FeedUntilControl finds a close frame where there is one, however the stream is cut.
 func TestFramesBeforeClose(t *testing.T) {
 	front := slices.Concat(wsframetest.Frame(1, true, []byte{0x88, 0x88}, false), wsframetest.Frame(9, true, nil, false), wsframetest.Frame(2, true, bytes.Repeat([]byte{0x88}, 300), false))
 	stream := append(slices.Clone(front), wsframetest.Frame(8, true, []byte{3, 233}, false)...)
 	for i := range stream {
 		var f wsframe.Follower
-		n, messages, found := f.FeedUntilClose(stream[:i])
+		n, messages, found := f.FeedUntilControl(stream[:i], false)
 		if !found {
 			var more, others int
-			more, others, found = f.FeedUntilClose(stream[i:])
+			more, others, found = f.FeedUntilControl(stream[i:], false)
 			n, messages = n+more, messages+others
 		}
 		if !found || n != len(front) || messages != 2 || !f.AtFrameBoundary() {

@@ -63,6 +63,23 @@ func ParseHeader(p []byte) (h Header, size int) {
 	return h, size
 }
 
+// ParseControl reads the server's control frame that p begins with and returns its size, which is 0 when p holds only a
+// part of it. Of a frame that is masked or too long, it reads only the first two bytes, so that nobody waits for the rest.
+func ParseControl(p []byte) (m Message, size int) {
+	const header = 2
+	if len(p) < header {
+		return Message{}, 0
+	}
+	size = header
+	if p[1] <= MaxControl {
+		size += int(p[1])
+	}
+	if len(p) < size {
+		return Message{}, 0
+	}
+	return Message{Op: p[0] & opcodeBits, Payload: p[header:size]}, size
+}
+
 // frameSizes returns the header and payload sizes of the frame at the start of p, or zeros if the header is
 // incomplete.
 func frameSizes(p []byte) (header int, payload uint64) {

@@ -25,6 +25,19 @@
 //
 // On a WebSocket, the order to release its session is a ping with the text of [ReleaseText]. The comet then closes the
 // WebSocket. The balancer resets that connection if it cannot pass everything on, which makes the move fail.
+//
+// # The barrier
+//
+// The barrier keeps a client's messages from crossing that close frame. An upgrade offers it in a second line of the
+// header, [Barrier], which comets of 0.6.0 do not read. The comet accepts with the same line in its response.
+//
+//  1. When the comet has released the session, it sends [BarrierPing], and goes on serving the client's frames.
+//  2. At the end of the client's present message, the balancer stops reading the client, and sends [BarrierPong].
+//  3. The comet replies to all that came before the pong, and closes with [Finished]. If the pong is late, as for a client
+//     that reads slowly, it drops further frames and closes with [Departed].
+//
+// On such a WebSocket, the balancer begins with a [ReleaseRequest] instead of the order. The comet releases the session,
+// or sends [UnmovablePing] and then gets the order, or ignores the request, which is repeated a little later.
 package movewire
 
 import (
@@ -73,6 +86,8 @@ type Request struct {
 	Key      string
 	Verb     Verb
 	ClientID string
+	// OffersBarrier reports whether the header has a second line with [Barrier]. String returns only the first.
+	OffersBarrier bool
 }
 
 func (r Request) String() string {
@@ -110,13 +125,16 @@ const (
 	// Departed is Released, said only to the WebSocket that has had the session until then. Its client gets all that the comet
 	// has written, whereas the client of another WebSocket may have lost some of that.
 	Departed Absence = "departed"
+	// Finished is Departed, and adds that the comet has served every message before the barrier. Only a connect is left
+	// for the balancer to reply to.
+	Finished Absence = "finished"
 	// Unknown means that the comet does not have the session, but another may.
 	Unknown Absence = "unknown"
 )
 
 // ParseAbsence returns nothing for any other text.
 func ParseAbsence(text string) Absence {
-	for _, a := range []Absence{Released, Departed, Unknown} {
+	for _, a := range []Absence{Released, Departed, Finished, Unknown} {
 		if text == string(a) {
 			return a
 		}
