@@ -178,10 +178,13 @@ func (k *socket) handleBalancerPing(text []byte) bool {
 // handleReleaseRequest releases the socket's session if that is possible now. An obstacle that may pass needs no answer,
 // because the balancer asks again.
 func (k *socket) handleReleaseRequest() {
-	if k.currentMove() != nil {
+	session := k.currentSession()
+	// A new session gets its socket only with the first message after the handshake.
+	awaitsSession := session == nil && time.Since(time.UnixMilli(k.handshakeAt)) < drainGrace
+	if awaitsSession || k.currentMove() != nil {
 		return
 	}
-	if session := k.currentSession(); session != nil && !session.peer {
+	if session != nil && !session.peer {
 		if isReleased, mayPass := k.srv.mover.tryRelease(session); isReleased || mayPass {
 			return
 		}

@@ -102,6 +102,9 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, options frame
 		k.endReservation()
 	}
 	x.handleMessages(messages)
+	if len(messages) == 1 && messages[0].Channel == bayeux.MetaHandshake && x.session != nil {
+		k.handshakeAt = time.Now().UnixMilli()
+	}
 	if k.hadSession && len(x.replies) == 1 && isPermanentDenial(&x.replies[0]) {
 		// The token of the upgrade may have expired. On a new socket the client sends a fresh one, or is refused for good.
 		k.askForNewConnection()

@@ -63,6 +63,7 @@ type socket struct {
 	hadSession     bool            // it has served a session, so what its upgrade says may be out of date
 	isTakenAway    bool            // a balancer has ordered the release or dismissal of its session
 	handshakes     int             // how many have come, up to freeHandshakes
+	handshakeAt    int64           // when the latest one was handled, in Unix milliseconds
 
 	sentSinceConnect atomic.Int64 // bytes; see session.readingTimeLocked
 
