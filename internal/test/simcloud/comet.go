@@ -54,13 +54,20 @@ func (c *Cloud) AddComets(n int, options ...func(*CometConfig)) []*Comet {
 	c.Helper()
 	first := len(c.Comets)
 	for range n {
-		host := c.Network.Host(fmt.Sprint("comet-", len(c.Comets)+1))
-		k := &Comet{Process: Process{Host: host, cloud: c}, options: options}
-		c.Comets = append(c.Comets, k)
-		k.Start()
+		c.StartComet(options...)
 	}
 	c.Settle()
 	return slices.Clone(c.Comets[first:])
+}
+
+// StartComet is AddComets for one comet, but does not let the cloud settle.
+func (c *Cloud) StartComet(options ...func(*CometConfig)) *Comet {
+	c.Helper()
+	host := c.Network.Host(fmt.Sprint("comet-", len(c.Comets)+1))
+	k := &Comet{Process: Process{Host: host, cloud: c}, options: options}
+	c.Comets = append(c.Comets, k)
+	k.Start()
+	return k
 }
 
 // Start starts a comet that was stopped or killed, as a new incarnation.
