@@ -27,6 +27,7 @@ type mover struct {
 	srv      *Server
 	cluster  move.Cluster[*Session]
 	key      string
+	started  time.Time
 	searches *rate.Limiter // counts the claims that are sent for sessions of which nothing is known
 	endings  *rate.Limiter // counts the requests to end such sessions, which must get through when searches do not
 	results  *prometheus.CounterVec
@@ -50,7 +51,7 @@ func (s *Server) enableMoves(cluster move.Cluster[*Session]) {
 		return
 	}
 	s.mover = &mover{
-		srv: s, cluster: cluster, key: cluster.Key(),
+		srv: s, cluster: cluster, key: cluster.Key(), started: time.Now(),
 		searches: rate.NewLimiter(searchRate, searchRate), endings: rate.NewLimiter(searchRate, searchRate),
 		departures: map[string]*sessionMove{}, arrivals: map[string]*arrival{}, departed: map[movewire.Reason]int64{},
 		leavers: map[string]bool{},

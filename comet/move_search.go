@@ -219,7 +219,8 @@ func (a *arrival) resultOfSearch() movewire.Result {
 	for tag, id := range a.mover.cluster.Others() {
 		if a.answers[id] == nil {
 			_, isLinked := links[id]
-			result.Later = result.Later || isLinked // Only a balancer can find out about the others.
+			isLinkPending := a.asked[id] == nil && time.Since(a.mover.started) < moveTimeout
+			result.Later = result.Later || isLinked || isLinkPending // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}
 	}

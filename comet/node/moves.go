@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -43,6 +45,8 @@ func (n *Node) addMoves() error {
 	if m == nil {
 		return nil
 	}
+	m.failures.Store(&map[string]time.Time{})
+	n.cloudTasks = append(n.cloudTasks, task{"moves", m.noteFailures})
 	m.announce, m.betweenSends = n.seti.JoinMoves(m.comet.Takes)
 	_, err := n.cloud.Register(oort.Component{
 		Channels:  []string{move.Channel},
@@ -57,6 +61,7 @@ type moveCluster struct {
 	node         *Node
 	announce     func(context.Context) bool
 	betweenSends func(func()) (wait func())
+	failures     atomic.Pointer[map[string]time.Time] // when the gossip gave up on each failed node, by tag
 }
 
 func (c *moveCluster) SetComet(moves move.Comet[*comet.Session]) { c.comet = moves }
@@ -81,12 +86,30 @@ func (c *moveCluster) Obstacle() movewire.Reason {
 	return why
 }
 
-// mayBePaused reports whether the gossip has given up on a comet, which takes about a second, while its link still stands.
+// longestPause is how long a comet may still resume after the gossip has given up on it. Balancers then mark it down.
+const longestPause = 3500 * time.Millisecond
+
+// mayBePaused reports whether the gossip has just given up on a comet, which takes about a second, while its link still stands.
 func (c *moveCluster) mayBePaused(other cluster.Node) bool {
-	isSuccessor := func(n cluster.Node) bool { return n.URL == other.URL && n.State.Live() }
+	failedAt, isNoted := (*c.failures.Load())[other.Tag]
+	hasJustFailed := other.State == cluster.Failed && (!isNoted || time.Since(failedAt) < longestPause)
 	isItsLink := func(link oort.Peer) bool { return link.URL == other.URL && link.State == oort.Joined }
-	return other.State == cluster.Failed && !slices.ContainsFunc(c.node.members.View().Nodes, isSuccessor) &&
-		slices.ContainsFunc(c.node.cloud.Peers(), isItsLink)
+	return hasJustFailed && slices.ContainsFunc(c.node.cloud.Peers(), isItsLink)
+}
+
+// noteFailures keeps c.failures current until ctx ends.
+func (c *moveCluster) noteFailures(ctx context.Context) error {
+	for view := range c.node.members.Watch(ctx) {
+		earlier := *c.failures.Load()
+		failures := map[string]time.Time{}
+		for _, n := range view.Nodes {
+			if n.State == cluster.Failed {
+				failures[n.Tag] = cmp.Or(earlier[n.Tag], time.Now())
+			}
+		}
+		c.failures.Store(&failures)
+	}
+	return nil
 }
 
 func (c *moveCluster) Links(channels ...string) (map[string]uint64, bool) {
