@@ -119,7 +119,8 @@ func (s *webSocket) mayHaveMoved(clientID string, c *fleet.Comet) bool {
 	case !ok || s.state == socketWithoutSession:
 		return false
 	case c == nil:
-		return s.owner != nil && s.b.fleet.MoveKey(s.owner.comet) != ""
+		wasToldToRetry := s.state == socketRedirected
+		return wasToldToRetry || (s.owner != nil && s.b.fleet.MoveKey(s.owner.comet) != "")
 	}
 	return !c.IsAlive() && c.MayHaveReleased()
 }

@@ -3,6 +3,7 @@ package balancer
 import (
 	"cmp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
@@ -28,9 +29,10 @@ const (
 
 // search is one call of followSession.
 type search struct {
-	b     *Balancer
-	rq    *request
-	trail trail
+	b      *Balancer
+	rq     *request
+	trail  trail
+	silent []*fleet.Comet // those that the last search has not heard from
 	// A claim counts among the handshakes of its comet, also while it is repeated, because those pace a drain.
 	place   *concurrency.Place
 	placeAt *fleet.Comet
@@ -53,10 +55,10 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 	result := s.askUntilSettled(first)
 	if !result.Later && result.Comet != "" {
 		s.leavePlace(concurrency.Accepted)
-		return b.noteWhereabouts(rq, t, result.Comet)
+		return b.noteWhereabouts(rq, s.trail, result.Comet)
 	}
 	if mayLiveOn := result.Later || result.Failed.IsInDoubt(); mayLiveOn && rq.subscribes {
-		s.endSession()
+		b.endSessionAtComets(rq.ClientID, append(s.silent, s.trail.at)...)
 	}
 	if result.Later {
 		hasTimeLeft := time.Until(rq.searchEnds) > movewire.SearchTime/2
@@ -82,7 +84,7 @@ func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
 		if !result.Later || result.Failed == movewire.Overload {
 			return result
 		}
-		first = s.b.fleet.Snapshot().WithTag(result.Comet)
+		first = s.cometWithTag(result.Comet)
 		if result.Released {
 			s.leavePlace(concurrency.Unknown)
 			failed = append(failed, first)
@@ -91,6 +93,14 @@ func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
 		time.Sleep(searchPause)
 	}
 	return movewire.Result{Later: true}
+}
+
+// cometWithTag returns nil for a tag that is empty or unknown.
+func (s *search) cometWithTag(tag sticky.Tag) *fleet.Comet {
+	if tag == "" {
+		return nil
+	}
+	return s.b.fleet.Snapshot().WithTag(tag)
 }
 
 // chooseComet returns a comet that is not among those given, and has not released the session. It may be nil.
@@ -133,11 +143,13 @@ func (s *search) askInTurn(next *fleet.Comet) movewire.Result {
 // askSilent asks the comets that another has not heard from. Those that are down or refuse connections have no session.
 func (s *search) askSilent(failed movewire.Result) movewire.Result {
 	mayLiveOn := false
+	s.silent = nil
 	for _, tag := range failed.Silent {
-		c := s.b.fleet.Snapshot().WithTag(tag)
+		c := s.cometWithTag(tag)
 		if c == nil || !c.IsAlive() {
 			continue
 		}
+		s.silent = append(s.silent, c)
 		result, isSilent := s.ask(c, movewire.Find)
 		if result.Comet != "" {
 			return result
@@ -175,23 +187,28 @@ func (s *search) ask(c *fleet.Comet, verb movewire.Verb) (result movewire.Result
 	if left <= 0 {
 		return result, true
 	}
-	return s.b.drains.sendOrder(c, order{verb: verb, clientID: s.rq.ClientID, timeout: min(left, orderTimeout)})
+	result, isSilent = s.b.drains.sendOrder(c, order{verb: verb, clientID: s.rq.ClientID, timeout: min(left, orderTimeout)})
+	if old := s.cometWithTag(result.ReleasedBy); old != nil {
+		s.trail = trail{absence: movewire.Released, at: old}
+	}
+	return result, isSilent
 }
 
-// endSession has the comets end a session whose subscribe is refused, in case its client goes on through another balancer.
-func (s *search) endSession() {
+// endSessionAtComets ends a session whose subscribe is refused, in case its client goes on through another balancer. A comet passes
+// the order on, but its links may be the cause of the refusal. So a few get it, beside the suspects, which may be nil.
+func (b *Balancer) endSessionAtComets(clientID string, suspects ...*fleet.Comet) {
 	const timeout = 250 * time.Millisecond // The order takes effect without its response.
-	var asked []*fleet.Comet
+	comets := append(slices.Clip(suspects), b.fleet.Owner(clientID))
 	for range maxCometsAsked {
-		c := s.b.fleet.PlaceMovedSession(&s.rq.RoutingKeys, asked)
-		if c == nil {
-			return
-		}
-		if _, isSilent := s.b.drains.sendOrder(c, order{verb: movewire.End, clientID: s.rq.ClientID, timeout: timeout}); !isSilent {
-			return
-		}
-		asked = append(asked, c)
+		comets = append(comets, b.fleet.PlaceMovedSession(&fleet.RoutingKeys{}, comets))
 	}
+	var sending sync.WaitGroup
+	for i, c := range comets {
+		if c != nil && c.IsAlive() && !slices.Contains(comets[:i], c) {
+			sending.Go(func() { b.drains.sendOrder(c, order{verb: movewire.End, clientID: clientID, timeout: timeout}) })
+		}
+	}
+	sending.Wait()
 }
 
 // noteWhereabouts has the session's requests routed to the comet with a tag.

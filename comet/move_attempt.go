@@ -52,6 +52,7 @@ func (m *mover) answerClaim(from string, claim *move.Message, session *session, 
 				answer.Later = !departure.hasEnded()
 			case !claim.Takes || missesStore:
 				answer.Kind = move.Released
+				answer.Tag = string(m.srv.cfg.Tag)
 			default:
 				departure.step = stepClaimed
 				departure.partner = claimant{id: from, tag: claim.Tag, claim: claim.Claim}
@@ -77,6 +78,7 @@ func (d *departure) awaitClaim(ctx context.Context) movewire.Reason {
 
 // makeAttempts returns the offer that a comet is ready for. It returns nil if the move has failed, or the session is taken back.
 func (d *departure) makeAttempts(ctx context.Context) *move.Offer {
+	d.seenLinks = map[string]uint64{}
 	rounds := 1
 	if d.sock != nil && d.sock.isOpaque {
 		rounds = maxTakeBacks // No balancer can lead its client back here, so the session gets all of its attempts now.
@@ -124,7 +126,7 @@ func (d *departure) attempt(ctx context.Context) *move.Offer {
 	}
 	var offer *move.Offer
 	links, comets, why := m.awaitSteadyLinks(ctx, d.sessionMove)
-	if why == "" {
+	if d.noteLinks(links); why == "" {
 		offer, why = d.sendOffer(ctx, to, comets)
 	}
 	if why == "" {
@@ -150,6 +152,16 @@ func (d *departure) attempt(ctx context.Context) *move.Offer {
 		return nil
 	}
 	return offer
+}
+
+// noteLinks makes the move fail if a link has broken and come back since an earlier attempt. It may have lost messages.
+func (d *departure) noteLinks(links map[string]uint64) {
+	for id, number := range links {
+		if earlier, isKnown := d.seenLinks[id]; isKnown && earlier != number {
+			d.fail(movewire.Link)
+		}
+		d.seenLinks[id] = number
+	}
 }
 
 // sendOffer describes the session to the new comet.

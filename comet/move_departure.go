@@ -28,15 +28,16 @@ const (
 // departure is what the goroutine of a move at the old comet works with.
 type departure struct {
 	*sessionMove
-	mover    *mover
-	session  *session
-	sock     *socket    // the session's at the release, or nil
-	seen     time.Time  // when the client was last known to be there
-	isInStep bool       // see session.isInStep; as it was before sock was closed
-	expires  time.Time  // when the session ends unless its client has come back
-	pace     *move.Pace // nil if a balancer paces the moves
-	turn     *move.Turn
-	memory   moveReservation
+	mover     *mover
+	session   *session
+	sock      *socket    // the session's at the release, or nil
+	seen      time.Time  // when the client was last known to be there
+	isInStep  bool       // see session.isInStep; as it was before sock was closed
+	expires   time.Time  // when the session ends unless its client has come back
+	pace      *move.Pace // nil if a balancer paces the moves
+	turn      *move.Turn
+	memory    moveReservation
+	seenLinks map[string]uint64 // see noteLinks
 }
 
 // releaseNow stops serving a session, and begins its move. Otherwise it changes nothing, and returns the result of obstacleTo.

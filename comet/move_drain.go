@@ -113,7 +113,7 @@ func (d *drainMoves) review(isRestDone bool) (again []*session) {
 		if d.areAttemptsOver() {
 			d.mover.takeBack(mv, mv.reasonForDelay())
 		}
-		return mv.hasEnded()
+		return mv.hasEnded() && s.isMoving() // It may have been taken back just now.
 	})
 	if isRestDone && len(again) == 0 && !slices.ContainsFunc(d.released, (*session).isWorthAwaiting) {
 		for _, s := range d.released {

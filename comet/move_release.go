@@ -15,7 +15,7 @@ const (
 	// barrierPatience is how long an idle socket waits for a frame that the balancer owes it. The barrier's ping may be
 	// stuck behind messages that the client reads slowly, or its pong behind a message that the client does not finish.
 	barrierPatience = 2 * time.Second
-	// callPatience is how long after a release remote calls may keep the client's next messages waiting.
+	// callPatience is how long after a release background work may keep the client's next messages waiting.
 	callPatience = 3 * time.Second
 )
 
@@ -34,13 +34,13 @@ func (d *departure) finishServing(ctx context.Context) movewire.Reason {
 			return why
 		}
 	}
-	if d.session.hasCalls() {
+	if d.session.hasBackgroundWork() {
 		return movewire.Busy
 	}
 	return ""
 }
 
-// finishRequests waits until the session accepts no more frames, and nothing but a long remote call is under way.
+// finishRequests waits until the session accepts no more frames, and nothing but long background work is under way.
 func (d *departure) finishRequests(ctx context.Context) movewire.Reason {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -49,7 +49,7 @@ func (d *departure) finishRequests(ctx context.Context) movewire.Reason {
 	mayProceed := func() bool {
 		// A frame that is under way may bind another socket, so the socket is looked at last.
 		isIdle := !d.session.hasRequests()
-		awaitsCalls := d.session.hasCalls() && time.Since(began) < callPatience
+		awaitsCalls := d.session.hasBackgroundWork() && time.Since(began) < callPatience
 		d.sock = cmp.Or(d.session.socket(), d.sock)
 		isBarrierAhead = d.sock != nil && d.sock.barrierState() == barrierAhead
 		return isBarrierAhead || (isIdle && !awaitsCalls && !d.session.hasRequests())
@@ -102,6 +102,9 @@ func (d *departure) closeSocket(ctx context.Context) movewire.Reason {
 	return ""
 }
 
+// hasBackgroundWork reports whether remote calls or delayed subscribes are under way. They need no socket, but cannot move.
+func (s *session) hasBackgroundWork() bool { return s.hasCalls() || s.hasDelayedSubscribes() }
+
 // hasRequests reports whether a request, a frame or an append of the session is under way.
 func (s *session) hasRequests() bool {
 	s.mu.Lock()
@@ -142,13 +145,6 @@ func (s *session) enterExchange(viaBalancer bool, k *socket) *sessionMove {
 	s.exchanges++
 	s.viaBalancer = viaBalancer
 	return nil
-}
-
-// extendExchange counts work that outlasts the current exchange, after which another leaveExchange must follow.
-func (s *session) extendExchange() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.exchanges++
 }
 
 func (s *session) leaveExchange() {

@@ -138,7 +138,7 @@ func (m *mover) findHere(id string) (result movewire.Result, isKnown bool) {
 	case departure.failure != "":
 		return movewire.Result{Failed: departure.failure}, true
 	case departure.step == stepReleased:
-		return movewire.Result{Released: true}, true
+		return movewire.Result{Released: true, ReleasedBy: m.srv.cfg.Tag}, true
 	}
 	return movewire.Result{Later: true, Comet: sticky.Tag(departure.partner.tag)}, true
 }
@@ -219,8 +219,9 @@ func (a *arrival) resultOfSearch() movewire.Result {
 	for tag, id := range a.mover.cluster.Others() {
 		if a.answers[id] == nil {
 			_, isLinked := links[id]
+			mayBePaused := isLinked && a.asked[id] != nil
 			isLinkPending := a.asked[id] == nil && time.Since(a.mover.started) < moveTimeout
-			result.Later = result.Later || isLinked || isLinkPending // Only a balancer can find out about the others.
+			result.Later = result.Later || mayBePaused || isLinkPending // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}
 	}
@@ -235,7 +236,7 @@ func (a *arrival) bestAnswer() (result movewire.Result) {
 		case answer.Kind == move.Here:
 			return movewire.Result{Comet: tag}
 		case answer.Kind == move.Released:
-			return movewire.Result{Released: true}
+			return movewire.Result{Released: true, ReleasedBy: tag}
 		case answer.Kind != move.Gone || result.Later:
 		case answer.Later || tag != a.mover.srv.cfg.Tag:
 			result = movewire.Result{Later: answer.Later, Comet: tag}

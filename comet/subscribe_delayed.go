@@ -84,11 +84,9 @@ func (s *Server) startDelayedLocked(p *pendingChanges) bool {
 	changes := &subscriptionChanges{of: s.channels.changing.acquire(p.session), later: map[string]string{}, generation: p.generation}
 	p.requests = append(p.requests, changes)
 	p.delayed = &delayedSubscribes{changes: changes}
-	p.session.extendExchange() // A move must not leave these subscribes behind.
-	x := &exchange{srv: s, session: p.session, entered: p.session, changes: changes}
+	x := &exchange{srv: s, session: p.session, changes: changes}
 	go func() {
 		defer s.callbacks.Exit()
-		defer x.leaveSession()
 		defer x.endSubscriptionChanges()
 		for next := p.takeDelayed(nil); len(next) > 0; {
 			next = p.takeDelayed(x.judgeDelayed(next))

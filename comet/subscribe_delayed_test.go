@@ -73,20 +73,14 @@ func TestWithdrawnSubscribeCanBeDelayedAgain(t *testing.T) {
 	})
 }
 
-// A move waits for a session's exchanges, and would otherwise leave the subscribes behind.
-func TestDelayedSubscribesCountAsAnExchange(t *testing.T) {
+// A move waits for background work, and would otherwise leave the subscribes behind.
+func TestDelayedSubscribesCountAsBackgroundWork(t *testing.T) {
 	withTurnlessSession(t, func(t *testing.T, s turnlessSession) {
-		exchanges := func() uint16 {
-			session := s.session(s.id)
-			session.mu.Lock()
-			defer session.mu.Unlock()
-			return session.exchanges
-		}
 		s.send(s.change(bayeux.MetaSubscribe, "/a"))
-		during := exchanges()
+		during := s.session(s.id).hasBackgroundWork()
 		s.endsUpWith(1)
-		if after := exchanges(); during != 1 || after != 0 {
-			t.Errorf("the session had %d exchanges during the delay and %d after it, want 1 and 0", during, after)
+		if after := s.session(s.id).hasBackgroundWork(); !during || after {
+			t.Errorf("the session had background work during the delay: %t, and after it: %t; want true and false", during, after)
 		}
 	})
 }

@@ -153,13 +153,15 @@ const RepeatsHeader = "Halley-Move-Repeats"
 type Result struct {
 	// Released reports that the session waits for another comet to claim it.
 	Released bool `json:"released,omitempty"`
+	// ReleasedBy is the tag of the comet at which it waits, if a search has found that out.
+	ReleasedBy sticky.Tag `json:"releasedBy,omitempty"`
 	// Comet is the tag of the comet that has the session now.
 	Comet sticky.Tag `json:"comet,omitempty"`
 	// Failed says why the session is gone.
 	Failed Reason `json:"failed,omitempty"`
 	// Later says that the matter is not settled, so the order should be repeated. The fields above are then provisional:
 	// Comet is the one that is trying to take the session, and Released says that its attempt has failed. Balancers of 0.6
-	// take them as final, which is safe.
+	// take them as final, and tell the client to handshake after the third.
 	Later bool `json:"later,omitempty"`
 	// Silent has the tags of the comets that a failed search has not heard from. One of them may have the session.
 	Silent []sticky.Tag `json:"silent,omitempty"`
