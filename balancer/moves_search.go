@@ -1,7 +1,6 @@
 package balancer
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -43,7 +42,9 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 	rq.undoRewrite()
 	rq.out.Worker.Blocking()
 	rq.searches++
-	rq.searchEnds = cmp.Or(rq.searchEnds, time.Now().Add(movewire.SearchTime))
+	if rq.searchEnds.IsZero() {
+		rq.searchEnds = rq.wait.socket.beginSearch(time.Now())
+	}
 	s := &search{b: b, rq: rq, trail: t}
 	defer s.leavePlace(concurrency.Unknown)
 	first := b.takeTicketOfMove(rq)
@@ -65,6 +66,20 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 		return &outcome{why: ReasonNoComet, reply: reply.TryAgain, retryable: hasTimeLeft}
 	}
 	return notMoved(result.Failed.OrEnded())
+}
+
+// beginSearch returns when the searches for a request must end. s is nil unless it has come on a WebSocket. A message there
+// that directly follows a search which has used up its time may have waited behind that one, and gets little more.
+func (s *webSocket) beginSearch(now time.Time) (ends time.Time) {
+	const overtime = 750 * time.Millisecond
+	if s == nil {
+		return now.Add(movewire.SearchTime)
+	}
+	if last := s.reattach.searchEnds; !now.Before(last) && now.Before(last.Add(overtime)) {
+		return last.Add(overtime)
+	}
+	s.reattach.searchEnds = now.Add(movewire.SearchTime)
+	return s.reattach.searchEnds
 }
 
 func (s *search) isReleased() bool { return s.trail.absence == movewire.Released }

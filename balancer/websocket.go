@@ -67,6 +67,7 @@ type reattachState struct {
 	waitingFrames []byte              // what the client has sent for its next comet
 	waitingSince  time.Time           // when a handshake among those frames began to wait at the last comet, if it did
 	trail         trail               // what its last comet has said of the session, until that is followed
+	searchEnds    time.Time           // see beginSearch
 	departed      string              // the session that it has had up to a release, unless a comet has been lost since
 	doubt         *doubtfulEnd        // set until a probe has shown whether the session is lost
 	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
@@ -131,6 +132,7 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 		s.reattach.formerComets = slices.DeleteFunc(s.reattach.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
 		s.reattach.origin, s.reattach.returning = nil, false
 		s.reattach.trail = trail{}
+		s.reattach.searchEnds = time.Time{}
 	}
 	s.dialogue = dlg
 	s.owner = o
