@@ -23,8 +23,10 @@ const (
 	// drainShare is the fraction of the drain time within which every client gets a turn. The rest is for
 	// clients that cannot be moved at once.
 	drainShare = 0.75
-	// drainGrace is how long to wait for clients that are between polls before a drain counts as done.
+	// drainGrace is how long a drain waits for requests in transit, and for moved clients to show up, before it counts as done.
 	drainGrace = 2 * time.Second
+	// usualPollPause is how long CometD and comets keep a session between two polls by default.
+	usualPollPause = 10 * time.Second
 	// drainTick is the interval between checks of a drain's progress.
 	drainTick = 50 * time.Millisecond
 	// drainForceMargin is how long before the deadline the polls that are still held are
@@ -49,18 +51,19 @@ type drain struct {
 	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
 	forRebalance bool                // it is part of a rebalancing
 	disconnects  deferredDisconnects // has a lock of its own
+	releases     openReleases        // has a lock of its own
 	// departedBefore is what the comet had counted before this drain; see followMoves.
 	departedBefore map[movewire.Reason]int64
 
 	// Safe for any goroutine.
-	returnedTurns atomic.Int64                // turns that were given back
-	lastPoll      atomic.Int64                // when one of its polls was last seen, in Unix nanoseconds
-	polls         atomic.Int64                // clients moved by their poll
-	tunnels       atomic.Int64                // tunnels closed
-	forced        atomic.Int64                // the subset of polls that may miss queued messages
-	moves         atomic.Pointer[MoveResults] // nil unless the comet takes part in moves
-	paused        atomic.Bool                 // see drain_pause.go
-	done          atomic.Bool                 // no active client is left, and none is under way
+	returnedTurns atomic.Int64                  // turns that were given back
+	lastPoll      atomic.Int64                  // when one of its polls was last seen, in Unix nanoseconds
+	lastDeparture atomic.Int64                  // when a client was last told to leave, likewise
+	moved         [numMoveMethods]atomic.Int64  // see drain_count.go
+	reportedPause atomic.Pointer[time.Duration] // the comet's latest movewire.Result.PollPause
+	moves         atomic.Pointer[MoveResults]   // nil unless the comet takes part in moves
+	paused        atomic.Bool                   // see drain_pause.go
+	done          atomic.Bool                   // no active client is left, and none is under way
 }
 
 // newDrain creates a drain for c. sessions is an estimate of its session count.
@@ -109,14 +112,30 @@ func (m *drainManager) notePollForDrain(c *fleet.Comet) {
 	}
 	dr.lastPoll.Store(time.Now().UnixNano())
 	if m.live.sharesSessions(c) && dr.mayMoveClients(m.fleet.Snapshot()) {
-		m.countMovedPoll(dr, false)
+		dr.countMoved(movedByPoll)
 	}
 }
 
-// isQuiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
-func (dr *drain) isQuiet(now time.Time) bool {
+// isQuiet reports whether no poll or tunnel is left, and no client that may pause for pollPause can come back. Only the
+// polls through this balancer prolong the wait, so other clients of the server cannot make it endless.
+func (dr *drain) isQuiet(now time.Time, pollPause time.Duration) bool {
 	polls, tunnels := dr.remainingClients()
-	return polls == 0 && tunnels == 0 && now.Sub(time.Unix(0, dr.lastPoll.Load())) > drainGrace && now.Sub(dr.began) > drainGrace
+	withoutPolls := min(now.Sub(dr.began), now.Sub(time.Unix(0, dr.lastPoll.Load())))
+	withoutDepartures := now.Sub(time.Unix(0, dr.lastDeparture.Load()))
+	return polls+tunnels == 0 && withoutPolls > max(pollPause, drainGrace) && withoutDepartures > drainGrace
+}
+
+// pollPause returns how long after its last poll a client can still come back to the draining server.
+func (m *drainManager) pollPause(dr *drain) time.Duration {
+	if reported := dr.reportedPause.Load(); reported != nil {
+		return min(*reported, max(dr.deadline.Sub(dr.began), usualPollPause))
+	}
+	hasNoSessions := dr.comet.Gossips && dr.comet.Load.Known() == 0
+	pollsGoElsewhere := m.live.sharesSessions(dr.comet) && dr.mayMoveClients(m.fleet.Snapshot())
+	if hasNoSessions || pollsGoElsewhere {
+		return 0
+	}
+	return usualPollPause
 }
 
 // DrainStatus is the progress of draining a comet, as far as this balancer moves its clients.
@@ -124,7 +143,7 @@ type DrainStatus struct {
 	// Began is when draining began, Deadline when polls that are still held are cut off.
 	Began    time.Time `json:"began"`
 	Deadline time.Time `json:"deadline"`
-	// Polls and Tunnels count the clients moved so far, over long-polling and over WebSocket.
+	// Polls and Tunnels count the clients that have left, with or without their sessions, over long-polling and over WebSocket.
 	Polls   int64 `json:"polls"`
 	Tunnels int64 `json:"tunnels"`
 	// Forced counts the polls among them that were cut off, so that their clients may miss a message.
@@ -143,8 +162,8 @@ type DrainStatus struct {
 	Paused string `json:"paused,omitempty"`
 	// Overdue reports whether the drain is still paused after Deadline. It begins anew when the pause ends.
 	Overdue bool `json:"overdue,omitempty"`
-	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session. Downloads are
-	// waited for only until Deadline, because an event stream never ends, unless the clients stay anyway.
+	// Done reports whether no poll, WebSocket or upload is left, no polling client can come back, and no moved client waits for
+	// its new session. Downloads are waited for only until Deadline, because an event stream never ends, unless the clients stay anyway.
 	Done bool `json:"done"`
 }
 
@@ -155,8 +174,8 @@ func (dr *drain) status() *DrainStatus {
 	uploads, downloads := dr.comet.Load.Uploads.Load(), dr.comet.Load.Downloads.Load()
 	awaitsRequests := uploads > 0 || (downloads > 0 && (dr.keepsClients || time.Now().Before(dr.deadline)))
 	s := &DrainStatus{
-		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
-		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
+		Began: dr.began, Deadline: dr.deadline, Polls: dr.moved[movedByPoll].Load(), Tunnels: dr.moved[movedByTunnel].Load(),
+		Forced: dr.moved[movedByForce].Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
 		Sessions: dr.moves.Load(),
 		Done:     dr.done.Load() && !awaitsRequests && dr.keepsClients == dr.comet.KeepsClients(),
 	}
@@ -203,6 +222,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		m.active.Add(-1)
 		m.movesRunning.Add(-1)
 		dr.arrivals.Close()
+		dr.settleOldReleases(0)
 		cancel()
 		closing.Wait()
 	}()
@@ -211,6 +231,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
 	if !dr.keepsClients {
 		closing.Go(func() { m.closeTunnels(ctx, dr) })
+		closing.Go(func() { m.endIdlePolls(ctx, dr) })
 		closing.Go(func() { m.disconnectDismissed(ctx, dr) })
 	}
 	movesSessions := !dr.keepsClients && m.fleet.MoveKey(c) != ""
@@ -235,7 +256,12 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 			forced = true
 			m.endPolls(backendOf(c).pool, movesSessions)
 		}
-		done := dr.isQuiet(now) && moved.UnderWay == 0 && !dr.awaitsMoves()
+		done := dr.isQuiet(now, m.pollPause(dr)) && moved.UnderWay == 0 && !dr.awaitsMoves()
+		if done {
+			dr.settleOldReleases(0)
+		} else {
+			dr.settleOldReleases(releaseOutcomeTime)
+		}
 		if !dr.keepsClients && (done || forced) {
 			c.NoteEmptied(true)
 		}
@@ -262,28 +288,29 @@ func (m *drainManager) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
 	requests := releaseRequests{}
 	for sleep.For(ctx, drainTick/2) {
+		requests.forgetEnded(dr)
 		tunnels := set.All() // before the check, so that none has opened after an undrain
 		if len(tunnels) == 0 || !dr.mayMoveClients(m.fleet.Snapshot()) {
 			continue
 		}
-		unasked := slices.DeleteFunc(tunnels, func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None || requests[t] != nil })
+		staying := slices.DeleteFunc(tunnels, func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
 		if now := time.Now(); !now.Before(dr.lastMoveDeadline()) {
-			for _, t := range unasked {
+			for _, t := range staying {
 				ownerOfTunnel(t).noteDeparture(dr)
 			}
 			m.closeLastTunnels(ctx, dr, now)
 			continue
 		}
-		for _, t := range unasked {
-			if !dr.canAdviseHandshake(t) {
+		for _, t := range staying {
+			if requests[t] != nil || !dr.canAdviseHandshake(t) {
 				continue
 			}
 			if !dr.mayMoveAnother(m.fleet.Snapshot()) || !dr.takeMoveToken() {
 				break
 			}
-			requests.moveClient(dr, t)
+			requests.moveClient(dr, t, moveTicket{})
 		}
-		requests.repeat(dr, dr.deadline.Sub(dr.began))
+		requests.repeat(dr, m.fleet.Snapshot())
 	}
 }
 

@@ -52,19 +52,22 @@ func (dr *drain) updateMinRate(now time.Time) {
 	dr.minRate.SetBurstAt(now, 1+int(perSecond/4))
 }
 
-// mayMoveAnother reports whether arrivals, or the lack of time, let another client go. A rebalancing, which need not move
+// room returns how many clients may go now, because others have arrived or for lack of time. A rebalancing, which need not move
 // anybody, also waits while most seem to be denied.
-func (dr *drain) mayMoveAnother(s *fleet.Snapshot) bool {
-	hasRoom := dr.arrivals.HasRoom(sessionsPerSecond(s, dr.comet))
-	rebalancingIsDenied := dr.forRebalance && dr.arrivals.SeemsDenied()
-	isDueForDeadline := dr.minRate.Tokens() >= 1
-	return (hasRoom && !rebalancingIsDenied) || isDueForDeadline
+func (dr *drain) room(s *fleet.Snapshot) int {
+	if dr.forRebalance && dr.arrivals.SeemsDenied() {
+		return 0
+	}
+	dueForDeadline := int(dr.minRate.Tokens())
+	return max(dr.arrivals.Room(sessionsPerSecond(s, dr.comet)), dueForDeadline)
 }
+
+func (dr *drain) mayMoveAnother(s *fleet.Snapshot) bool { return dr.room(s) > 0 }
 
 // noteDeparture records that a client is told to begin a session elsewhere.
 func (dr *drain) noteDeparture(c arrival.Client) {
 	dr.minRate.Allow()
-	dr.lastPoll.Store(time.Now().UnixNano()) // it may pause before it shows up
+	dr.lastDeparture.Store(time.Now().UnixNano()) // it may pause before it shows up
 	dr.arrivals.Depart(c, dr.comet.NameTag)
 }
 

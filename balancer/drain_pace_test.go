@@ -150,8 +150,8 @@ func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
 		each, within time.Duration
 		moved        int
 	}{
-		"drain":       {(*plannedMove).drainAll, 100 * time.Millisecond, 16 * time.Second, 120},
-		"quick drain": {(*plannedMove).drainAll, 0, 4 * time.Second, 120},
+		"drain":       {(*plannedMove).drainAll, 100 * time.Millisecond, 14*time.Second + usualPollPause, 120},
+		"quick drain": {(*plannedMove).drainAll, 0, 2*time.Second + usualPollPause, 120},
 		"rebalancing": {(*plannedMove).rebalanceAll, 100 * time.Millisecond, 13 * time.Second, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestDrainReportsDenials(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				v := newVirtualNet(t)
 				m := newPlannedMove(v, c.users, func(w http.ResponseWriter) bool { c.deny(w); return false })
-				if took := m.drainAll(); m.progress(m.from).Denied != c.users || took > 50*time.Second {
+				if took := m.drainAll(); m.progress(m.from).Denied != c.users || took > 48*time.Second+usualPollPause {
 					t.Errorf("%+v after %v", m.progress(m.from), took)
 				}
 			})

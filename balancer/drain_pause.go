@@ -39,7 +39,7 @@ func (m *drainManager) updatePause(dr *drain, now time.Time) (mustRestart bool) 
 // continueCounts takes over what an earlier drain of the same server has moved.
 func (dr *drain) continueCounts(earlier *drain) {
 	dr.departedBefore = earlier.departedBefore
-	dr.polls.Store(earlier.polls.Load())
-	dr.tunnels.Store(earlier.tunnels.Load())
-	dr.forced.Store(earlier.forced.Load())
+	for how := range dr.moved {
+		dr.moved[how].Store(earlier.moved[how].Load())
+	}
 }

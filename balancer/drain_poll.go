@@ -51,8 +51,8 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
 		dr.lastPoll.Store(now.UnixNano())
 	}
-	if rq.prior != nil && b.fleet.MoveKey(d.Comet) != "" {
-		return // the fast path has sent it, so its session is released at the next poll
+	if rq.prior != nil && (b.fleet.MoveKey(d.Comet) != "" || isEndedPoll(rq.prior.fail)) {
+		return // The fast path has sent it, so its client gets a turn at the next poll.
 	}
 	if !dr.mayMoveClients(b.fleet.Snapshot()) {
 		return // it stays, or there is nowhere to go
@@ -93,6 +93,9 @@ func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *d
 	rq.out.Worker.Blocking()
 	mayWait := m.round != nil || time.Now().Before(dr.lastMoveDeadline())
 	result, isSilent := b.drains.sendOrder(d.Comet, order{verb: movewire.Release, clientID: rq.ClientID, repeats: mayWait, timeout: orderTimeout})
+	if result.Later { // The comet may have taken the session back since an earlier release.
+		dr.settleRelease(releasedClientOf(rq), false)
+	}
 	result.Later = result.Later || (isSilent && mayWait)
 	if result.Later && m.round != nil {
 		ticket.to = m.next
@@ -101,7 +104,7 @@ func (b *Balancer) releaseSession(rq *request, d fleet.Decision, dr *drain, m *d
 	if result.Released {
 		rq.nextComet = m.next
 		dr.noteDeparture(b.identifyClient(rq))
-		b.drains.countMovedPoll(dr, false)
+		dr.releases.add(releasedClientOf(rq))
 	}
 	return result
 }
@@ -234,12 +237,12 @@ func (b *Balancer) dismissByAnswer(rq *request, d fleet.Decision) {
 		return
 	case b.live.sharesSessions(d.Comet):
 		if m.round != nil && b.assignNextComet(rq, connectReply, d.Reason) { // a drain needs no new cookie
-			b.drains.countMovedPoll(m.drain, false)
+			m.drain.countMoved(movedByPoll)
 		}
 		return
 	case !connectReply.Successful:
 		if a, ok := bayeux.ParseAdvice(connectReply.Advice); ok && a.Reconnect == bayeux.ReconnectHandshake {
-			b.drains.countMovedPoll(m.drain, false) // by the comet itself
+			m.drain.countDismissedPoll(rq, false) // by the comet itself
 		}
 		return
 	case m.usesAck && !bare && !m.forced:
@@ -255,7 +258,7 @@ func (b *Balancer) dismissByAnswer(rq *request, d fleet.Decision) {
 	lost := reply.SessionLost(connect)
 	connectReply.Raw = bayeux.RawJSON(lost.AppendJSON(nil))
 	rq.rewriteAnswer(replies)
-	b.drains.countMovedPoll(m.drain, m.usesAck && !bare)
+	m.drain.countDismissedPoll(rq, m.usesAck && !bare)
 }
 
 // rewriteAnswer replaces the answer's body with messages.
@@ -267,17 +270,6 @@ func (rq *request) rewriteAnswer(messages []bayeux.Message) {
 	rq.ctx.Response.SetBodyRaw(body)
 	rq.ctx.Response.Header.Del(fasthttp.HeaderETag)
 	rq.rec.bytesOut = int64(len(body))
-}
-
-// countMovedPoll counts a client that was moved by its poll.
-func (m *drainManager) countMovedPoll(dr *drain, forced bool) {
-	dr.polls.Add(1)
-	counts := backendOf(dr.comet.Current()).counts
-	counts.moved[movedByPoll].Inc()
-	if forced {
-		dr.forced.Add(1)
-		counts.moved[movedByForce].Inc()
-	}
 }
 
 // endPolls ends the polls that a comet still holds near the end of its drain. If their sessions are to go on, the comet must
@@ -300,7 +292,7 @@ func (b *Balancer) forceDismissal(rq *request, c *fleet.Comet) *outcome {
 	}
 	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
 		dr.noteDeparture(b.identifyClient(rq))
-		b.drains.countMovedPoll(dr, true)
+		dr.countDismissedPoll(rq, true)
 	}
 	unsure := reply.Refusal(bayeux.ErrorCometLost)
 	return &outcome{why: ReasonDrained, reply: func(m *bayeux.Message) bayeux.Reply {

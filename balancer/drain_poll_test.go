@@ -160,7 +160,7 @@ func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
 		soon := time.Now().Add(drainGrace)
 		close(release)
 		<-answered
-		if backendOf(b.comet(left)).drain.Load().isQuiet(soon) {
+		if backendOf(b.comet(left)).drain.Load().isQuiet(soon, 0) {
 			t.Error("the drain does not wait for the client's next poll")
 		}
 	})
@@ -359,5 +359,21 @@ func TestRouteToDrainingByWeight(t *testing.T) {
 				t.Fatalf("client %d was there: %v, is looked for there: %v", i, was[i], found)
 			}
 		}
+	})
+}
+
+func TestDrainOfAListedServerWaitsForAClientThatPauses(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		b, left, _, cookie := fleetOfTwo(t, quickConfig(), newBayeuxServer(time.Minute, "s"))
+		b.drain(left)
+		time.Sleep(9 * time.Second)
+		if b.progress(left).Done {
+			t.Error("the drain is done while the server keeps the session of a client")
+		}
+		if r := b.post(connectBody("1", "s"), cookie).one(t); !movedReply(r) {
+			t.Errorf("got %+v, want the advice to handshake", r)
+		}
+		b.until("the drain is done", func() bool { return b.progress(left).Done })
 	})
 }

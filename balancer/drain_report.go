@@ -47,10 +47,13 @@ func (dr *drain) awaitsMoves() bool {
 	return results != nil && results.Pending > 0
 }
 
-// followMoves keeps the drain's MoveResults current until ctx ends.
+// followMoves keeps the drain's MoveResults and reportedPause current until ctx ends.
 func (m *drainManager) followMoves(ctx context.Context, dr *drain) {
 	for sleep.For(ctx, reportPause) {
 		report := m.giveOrder(dr.comet, movewire.Report, "")
+		if report.PollPause != nil {
+			dr.reportedPause.Store(report.PollPause)
+		}
 		results := &MoveResults{Handshakes: map[string]int64{}, Pending: report.Pending}
 		for why, total := range report.Departures {
 			switch n := total - dr.departedBefore[why]; {

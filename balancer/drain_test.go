@@ -540,13 +540,13 @@ func TestDrainTimes(t *testing.T) {
 	} {
 		c.Load.Held.Store(q.held)
 		dr.lastPoll.Store(began.Add(q.polled).UnixNano())
-		if got := dr.isQuiet(began.Add(q.at)); got != q.quiet {
+		if got := dr.isQuiet(began.Add(q.at), 0); got != q.quiet {
 			t.Errorf("%+v: %v", q, got)
 		}
 	}
 	c.Load.Held.Store(0)
 	backendOf(c).tunnels.Add(new(tunnel.Tunnel))
-	if dr.isQuiet(began.Add(time.Hour)) {
+	if dr.isQuiet(began.Add(time.Hour), 0) {
 		t.Error("quiet with a WebSocket")
 	}
 	// 20 tunnels, one a second.

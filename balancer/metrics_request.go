@@ -191,12 +191,6 @@ func (m *metrics) countRequest(r *requestRecord) {
 	if r.kind == recordTunnel {
 		c := r.comet.Current()
 		backendOf(c).counts.durations[recordTunnel].Observe(r.ended.Sub(r.began).Seconds())
-		if r.closeReason == tunnel.Draining {
-			backendOf(c).counts.moved[movedByTunnel].Inc()
-			if dr := backendOf(c).drain.Load(); dr != nil {
-				dr.tunnels.Add(1)
-			}
-		}
 		return
 	}
 	switch r.answeredBy {

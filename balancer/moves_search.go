@@ -239,6 +239,7 @@ func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcom
 		t.at.NoteRelease()
 	}
 	b.whereabouts.Remember(rq.ClientID, tag)
+	b.drains.noteSessionFound(rq, t.at, c)
 	if t.absence == movewire.Released {
 		c.NoteArrival()
 		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)

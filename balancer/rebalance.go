@@ -32,7 +32,7 @@ type RebalanceStatus struct {
 	Ended time.Time `json:"ended,omitzero"`
 	// Automatic reports whether [Config.RebalanceAfter] started it.
 	Automatic bool `json:"automatic"`
-	// Moved counts the clients that were told to move, and Left those that are still to be.
+	// Moved counts the clients that have left their comets, and Left those that are still to be told to.
 	Moved int `json:"moved"`
 	Left  int `json:"left"`
 	// Unmovable counts the clients on comets with more than their share that cannot be moved: those that are routed by
@@ -351,13 +351,14 @@ func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
 		}
 		for _, s := range ro.sources {
 			ro.moveTunnels(s, r.census)
+			ro.followRequests(s)
 		}
-		moved, left, travelling := ro.progress()
+		moved, left, isSettled := ro.progress()
 		r.status.Moved, r.status.Left = before+moved, left
 		rb.publishStatus(r.status)
-		over = left+travelling+underWay == 0 || !waitDrainTick(ctx)
+		over = (isSettled && left+underWay == 0) || !waitDrainTick(ctx)
 	}
-	r.budget -= r.status.Moved - before
+	r.budget -= ro.spentBudget()
 	if time.Now().After(deadline) {
 		r.budget = 0 // another round would wait for the same clients
 	}

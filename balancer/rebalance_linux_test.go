@@ -166,7 +166,7 @@ func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
 func TestRoundGivesUpOldTickets(t *testing.T) {
 	t.Parallel()
 	ro := &rebalanceRound{tickets: []moveTicket{{issued: time.Now().Add(-2 * ticketLifetime)}, {issued: time.Now().Add(time.Hour)}}}
-	if _, _, travelling := ro.progress(); travelling != 1 {
-		t.Errorf("it waits for %d clients", travelling)
+	if _, _, isSettled := ro.progress(); isSettled || len(ro.tickets) != 1 {
+		t.Errorf("got settled=%v with %d tickets, want it to wait for one", isSettled, len(ro.tickets))
 	}
 }

@@ -36,8 +36,8 @@ type rebalanceRound struct {
 	// Guarded by mu.
 	targets []*moveTarget
 	tickets []moveTicket // oldest first
-	moved   int
-	budget  int // moves left
+	issued  int          // tickets, except those that were returned
+	budget  int          // moves left
 }
 
 // moveSource is a comet that gives clients away.
@@ -123,7 +123,10 @@ func (ro *rebalanceRound) issueTicket(s *moveSource, t moveTicket) *fleet.Comet 
 	if best == nil || s.left == 0 {
 		return nil
 	}
-	s.left, best.took, ro.moved, ro.budget = s.left-1, best.took+1, ro.moved+1, ro.budget-1
+	s.left--
+	best.took++
+	ro.issued++
+	ro.budget--
 	t.to, t.issued = best.comet, time.Now()
 	ro.tickets = append(ro.tickets, t)
 	return t.to
@@ -136,7 +139,7 @@ func (ro *rebalanceRound) returnTicket(s *moveSource, t moveTicket) {
 	})
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
-	ro.moved--
+	ro.issued--
 	if ro.budget == 0 { // The round may have been stopped. Otherwise the next one counts again.
 		return
 	}
@@ -156,21 +159,48 @@ func (ro *rebalanceRound) stop() {
 	ro.budget = 0
 }
 
-// progress counts the clients that were told to move, those that are yet to be, and those on their way.
-func (ro *rebalanceRound) progress() (moved, left, travelling int) {
+// spentBudget includes the moves that have come to nothing, so that a rebalancing does not keep repeating them.
+func (ro *rebalanceRound) spentBudget() int {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	return ro.issued
+}
+
+// progress counts the clients that have left and those that are yet to be told. isSettled reports that none is on its way.
+func (ro *rebalanceRound) progress() (moved, left int, isSettled bool) {
+	unsettled := 0
+	for _, s := range ro.sources {
+		unsettled += len(s.requests) + s.drain.settleOldReleases(releaseOutcomeTime)
+		moved += int(s.drain.moved[movedByPoll].Load() + s.drain.moved[movedByTunnel].Load())
+	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
 	ro.tickets = slices.DeleteFunc(ro.tickets, func(t moveTicket) bool { return time.Since(t.issued) > ticketLifetime })
 	for _, s := range ro.sources {
 		left += s.left
 	}
-	return ro.moved, min(left, ro.budget), len(ro.tickets)
+	return moved, min(left, ro.budget), unsettled+len(ro.tickets) == 0
+}
+
+// followRequests repeats the releases that the comet of s has put off. After half of its ticket's lifetime a client stays, and
+// another may go in its place.
+func (ro *rebalanceRound) followRequests(s *moveSource) {
+	s.requests.forgetEnded(s.drain)
+	for t, r := range s.requests {
+		switch age := time.Since(r.first); {
+		case age > ticketLifetime/2 && r.isPutOff(t):
+			delete(s.requests, t)
+			ro.returnTicket(s, r.ticket)
+		case age > ticketLifetime: // The tunnel is closing, but its client reads slowly.
+			delete(s.requests, t)
+		}
+	}
+	s.requests.repeat(s.drain, ro.fleet.Snapshot())
 }
 
 // moveTunnels moves the WebSockets of s whose turn has come. It gives s up when no client is left there that could move.
 func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 	c := s.drain.comet
-	s.requests.repeat(s.drain, ticketLifetime/2) // A client that is put off for longer stays.
 	if ro.sourceOf(c) == nil {
 		return
 	}
@@ -183,11 +213,13 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 		if !s.drain.mayMoveAnother(ro.fleet.Snapshot()) || !s.drain.takeMoveToken() {
 			return
 		}
-		if ro.issueTicket(s, moveTicket{socket: o.socket, browser: o.browser}) == nil {
+		ticket := moveTicket{socket: o.socket, browser: o.browser}
+		ticket.to = ro.issueTicket(s, ticket)
+		if ticket.to == nil {
 			s.drain.returnMoveToken()
 			return
 		}
-		s.requests.moveClient(s.drain, t)
+		s.requests.moveClient(s.drain, t, ticket)
 	}
 	if all, fixed := n.countPollers(c); all == fixed {
 		ro.mu.Lock()

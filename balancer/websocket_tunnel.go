@@ -290,6 +290,7 @@ func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {
 	if why != tunnel.None && !o.isDetached {
 		o.b.metrics.closedTunnels.WithLabelValues(why.String()).Inc()
 	}
+	o.b.drains.noteTunnelEnd(o, t, why)
 	o.b.metrics.tunnels.Dec()
 	o.endLoad()
 	o.slot.release()

@@ -75,12 +75,28 @@ func (m *mover) countDeparture(result movewire.Reason) {
 	m.departed[result]++
 }
 
-// report says what has become of the sessions that were to leave.
+// report says what has become of the sessions that were to leave, and how long those that are left may pause.
 func (m *mover) report() movewire.Result {
-	pending := m.pending.Load() // first, so that a departure that ends now is in one of the two
+	pause := m.longestPollPause()
+	pending := m.pending.Load() // before the counts, so that a departure that ends now is in one of the two
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return movewire.Result{Departures: maps.Clone(m.departed), Pending: pending}
+	return movewire.Result{Departures: maps.Clone(m.departed), Pending: pending, PollPause: &pause}
+}
+
+// longestPollPause returns the value of [movewire.Result.PollPause].
+func (m *mover) longestPollPause() (longest time.Duration) {
+	for _, s := range m.srv.sessions.all() {
+		if !s.isClient() {
+			continue
+		}
+		s.mu.Lock()
+		if s.viaBalancer && s.sock == nil {
+			longest = max(longest, s.lifetimeLocked())
+		}
+		s.mu.Unlock()
+	}
+	return longest
 }
 
 // DeliverVia implements [move.Comet].

@@ -11,6 +11,7 @@ package arrival
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,8 +23,8 @@ import (
 const (
 	// headStart is how many more clients may be under way than have arrived, so that few are lost if all are denied.
 	headStart = 8
-	// showTime is how long a client has to show up. It may have closed its page, or gone to another balancer.
-	showTime = time.Second
+	// ShowTime is how long a client has to show up. It may have closed its page, or gone to another balancer.
+	ShowTime = time.Second
 	// replyTime is how long clients wait for the reply to a handshake.
 	replyTime = 10 * time.Second
 	// A denial stands after denialTime, or after anonymousDenialTime for a client that is known by its address alone.
@@ -101,6 +102,7 @@ type Move struct {
 
 	// Guarded by tracker.mu.
 	counts [numStates]int
+	passed eventRate // clients that have arrived, here or presumably through another balancer
 	closed bool
 }
 
@@ -113,11 +115,31 @@ func (p Progress) MostlyDenied() bool { return p.Denied > max(1, p.Arrived+p.Und
 // NewMove begins a move. Its owner calls [Move.Advance] several times a second, and [Move.Close] at the end.
 func (t *Tracker) NewMove() *Move { return &Move{tracker: t} }
 
-// HasRoom reports whether another client may go, if the servers can begin so many sessions a second. A client should not wait
-// much longer than that second.
-func (m *Move) HasRoom(perSecond float64) bool {
-	p := m.Progress()
-	return p.UnderWay < headStart+p.Arrived && float64(p.UnderWay) < max(perSecond, 1)
+// Room returns how many more clients may go, if the servers can begin so many sessions a second. A client should not wait
+// much longer than that second. The estimate may be too high, as when it is from before the logins became slow, so
+// the pace of the move's own clients is a limit too.
+func (m *Move) Room(perSecond float64) int {
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	p := m.progressLocked()
+	proven := min(float64(p.Arrived), math.Round(m.passed.perSecond(time.Now())))
+	most := min(headStart+proven, math.Ceil(max(perSecond, 1)))
+	return max(int(most)-p.UnderWay, 0)
+}
+
+// eventRate is a count that decays exponentially, so that it is about the number of events in the last second.
+type eventRate struct {
+	count float64
+	at    time.Time
+}
+
+func (r *eventRate) perSecond(now time.Time) float64 {
+	return r.count * math.Exp(-now.Sub(r.at).Seconds())
+}
+
+func (r *eventRate) add(now time.Time) {
+	r.count = r.perSecond(now) + 1
+	r.at = now
 }
 
 // SeemsDenied reports whether the move will be [Progress.MostlyDenied] unless that changes.
@@ -196,6 +218,10 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 
 func (tr *trip) setState(s state, now time.Time) {
 	m := tr.move
+	hasGoneElsewhere := tr.state == departed && s == missing
+	if s == arrived || hasGoneElsewhere {
+		m.passed.add(now)
+	}
 	m.counts[tr.state]--
 	m.counts[s]++
 	tr.state, tr.since = s, now
@@ -206,7 +232,7 @@ func (tr *trip) applyTimeouts(now time.Time) bool {
 	age := now.Sub(tr.since)
 	isDenialFinal := age >= anonymousDenialTime || (age >= denialTime && !tr.anonymous)
 	switch {
-	case tr.state == departed && age >= showTime, tr.state == waiting && age >= replyTime:
+	case tr.state == departed && age >= ShowTime, tr.state == waiting && age >= replyTime:
 		tr.setState(missing, now)
 	case tr.state == recentlyDenied && isDenialFinal:
 		tr.setState(denied, now)

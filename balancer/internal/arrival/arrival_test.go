@@ -30,7 +30,7 @@ func after(m *Move, d time.Duration) Progress {
 
 // fill lets as many clients go as may, to servers that begin 20 sessions a second.
 func fill(m *Move) (n int) {
-	for ; m.HasRoom(20); n++ {
+	for ; m.Room(20) > 0; n++ {
 		m.Depart(Client{2: address}, "a")
 	}
 	return n
@@ -56,9 +56,9 @@ func TestPace(t *testing.T) {
 		after(m, 9*time.Second)
 		step("while handshakes wait", 0)
 		after(m, time.Second)
-		step("when those are given up", 20)
+		step("when those are given up", 8)
 		after(m, time.Second)
-		step("when clients do not show up", 20)
+		step("when clients do not show up", 16)
 	})
 }
 
@@ -109,6 +109,25 @@ func TestManyBehindOneAddress(t *testing.T) {
 		}
 		if p := after(m, time.Minute); p.Denied != maxTrips {
 			t.Errorf("%+v", p)
+		}
+	})
+}
+
+func TestRoomFollowsArrivalsIfTheEstimateIsTooHigh(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		const perSecond = 20
+		var tracker Tracker
+		m := tracker.NewMove()
+		for range 300 {
+			for range m.Room(8000) {
+				m.Depart(Client{1}, "old")
+				tracker.Note(Client{1}, "new", Sent)
+			}
+			time.Sleep(time.Second / perSecond)
+			tracker.Note(Client{1}, "new", Accepted)
+		}
+		if got := m.Advance().UnderWay; got < perSecond || got > perSecond+headStart {
+			t.Errorf("got %d clients under way, want %d to %d", got, perSecond, perSecond+headStart)
 		}
 	})
 }

@@ -28,6 +28,7 @@ type Conn struct {
 	spoiled    bool   // not reusable: the request was sent only in part, answered early, or abandoned
 	PeerClosed bool   // the comet has closed it, and sends no more than what is there to read
 
+	sentAt    time.Time // when the current request was sent; not used in an event loop
 	IdleSince time.Time // guarded by Pool.mu while a goroutine carries it
 
 	*blocking // nil while an event loop carries it

@@ -244,14 +244,23 @@ func (p *Pool) InterruptPolls() {
 }
 
 // ReleasePolls releases up to most held polls and returns how many it released.
-func (p *Pool) ReleasePolls(most int) (n int) {
+func (p *Pool) ReleasePolls(most int) int {
+	return p.releasePolls(most, func(*Conn) bool { return true })
+}
+
+// ReleaseIdlePolls is ReleasePolls for the polls that were sent by a time, and do not ask for a response at once.
+func (p *Pool) ReleaseIdlePolls(most int, sentBy time.Time) int {
+	return p.releasePolls(most, func(w *Conn) bool { return !w.hurried && !w.sentAt.After(sentBy) })
+}
+
+func (p *Pool) releasePolls(most int, matches func(*Conn) bool) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for w := range p.waiting {
 		if n == most {
 			break
 		}
-		if w.held && !w.interrupted {
+		if w.held && !w.interrupted && matches(w) {
 			w.interrupt(Released)
 			n++
 		}

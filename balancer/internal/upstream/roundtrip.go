@@ -56,6 +56,7 @@ func (p *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, ab
 		return nil, fail
 	}
 	w.held, w.hurried = out.Held, out.Immediate
+	w.sentAt = time.Now()
 	fail = w.sendRequest(out)
 	if fail == nil {
 		fail = w.awaitAnswer(out, abortReason)

@@ -170,4 +170,7 @@ type Result struct {
 	// handshake. Pending counts those that are still on their way.
 	Departures map[Reason]int64 `json:"departures,omitempty"`
 	Pending    int64            `json:"pending,omitempty"`
+	// PollPause is the longest time for which the comet would wait for the next poll of a client that comes through a
+	// balancer. It is 0 if no such client is left. Comets of 0.6 do not report it.
+	PollPause *time.Duration `json:"pollPause,omitempty"`
 }
