@@ -5,18 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
-	"github.com/halleycomet/halley/internal/program/escape"
-	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // progressInterval is the interval at which the progress of a drain is polled.
@@ -61,7 +57,7 @@ func drainCommand() cli.Command {
 						_, err := fmt.Fprintln(call.Stdout, state+"; repeat the command with --wait to see when no client is left")
 						return err
 					}
-					return awaitDrain(ctx, peers, call.Stdout, comets)
+					return awaitDrain(ctx, peers, call.Stdout, comets, keep)
 				},
 			}
 		},
@@ -94,11 +90,13 @@ func undrainCommand() cli.Command {
 
 // awaitDrain prints the progress of a drain until the comets have no clients left. Several comets may have
 // the same name.
-func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []balancer.CometStatus) error {
+func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []balancer.CometStatus, keep bool) error {
 	if len(comets) == 0 {
 		return errors.New("the comet is gone")
 	}
-	name, called, said := comets[0].Name, comets[0].Called(), ""
+	name := comets[0].Name
+	called := comets[0].Called()
+	printer := progressPrinter{w: w, keepsClients: keep}
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
@@ -106,10 +104,7 @@ func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []bal
 		if err != nil {
 			return err
 		}
-		if line := formatProgress(progress); line != said {
-			fmt.Fprintln(w, line)
-			said = line
-		}
+		printer.print(progress)
 		switch {
 		case isUndrained(comets, name):
 			return errors.New(called + " is no longer draining")
@@ -138,41 +133,6 @@ func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []bal
 func isUndrained(comets []balancer.CometStatus, name string) bool {
 	unused := []string{balancer.Down.String(), balancer.Gone.String(), balancer.Draining.String(), balancer.Unknown.String()}
 	return slices.ContainsFunc(comets, func(c balancer.CometStatus) bool { return c.Name == name && !slices.Contains(unused, c.State) })
-}
-
-func formatProgress(p balancer.DrainProgress) string {
-	line := fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", p.Moved, p.Forced, p.Polls, p.Tunnels)
-	if p.Sessions != nil {
-		line += ", " + formatMoves(p.Sessions)
-	}
-	if p.Downloads > 0 {
-		line += fmt.Sprintf(", downloads left: %d", p.Downloads)
-	}
-	if p.Uploads > 0 {
-		line += fmt.Sprintf(", uploads left: %d", p.Uploads)
-	}
-	if p.Denied > 0 {
-		line += fmt.Sprintf(", denied: %d (if only this server has their logins, use --keep)", p.Denied)
-	}
-	if p.Paused != "" {
-		line += "; paused: " + escape.Text(p.Paused)
-	}
-	return line
-}
-
-// formatMoves says how many sessions have continued, and why the clients of the others had to handshake.
-func formatMoves(r *balancer.MoveResults) string {
-	var handshakes int64
-	var reasons []string
-	for _, why := range slices.Sorted(maps.Keys(r.Handshakes)) {
-		handshakes += r.Handshakes[why]
-		reasons = append(reasons, fmt.Sprintf("%d because %s", r.Handshakes[why], movewire.Reason(why).OrEnded().Explain()))
-	}
-	line := fmt.Sprintf("sessions continued: %d, had to handshake: %d", r.Continued, handshakes)
-	if len(reasons) > 0 {
-		line += " (" + strings.Join(reasons, "; ") + ")"
-	}
-	return line
 }
 
 // drainActions are the admin actions behind rebalance, and behind drain and undrain, which return the comets with the
