@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -32,7 +33,8 @@ func (pp *progressPrinter) print(p balancer.DrainProgress) {
 	if isFewest {
 		pp.fewestLeft = left
 	}
-	results := formatProgress(balancer.DrainProgress{Moved: p.Moved, Forced: p.Forced, Denied: p.Denied, Sessions: p.Sessions, Paused: p.Paused})
+	sessions := cmp.Or(p.Sessions, new(balancer.MoveResults)) // A first report without any moves is no progress.
+	results := formatProgress(balancer.DrainProgress{Moved: p.Moved, Forced: p.Forced, Denied: p.Denied, Sessions: sessions, Paused: p.Paused})
 	hasProgress := isFewest || results != pp.results || p.Done
 	if line := formatProgress(p); hasProgress && line != pp.line {
 		fmt.Fprintln(pp.w, line)

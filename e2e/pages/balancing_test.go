@@ -23,7 +23,7 @@ func TestBalanceTwoServers(t *testing.T) {
 	p.followConsole(blocks[2])
 }
 
-// The steps of docs/restarts.md take a server out of service and back. It has no clients, so no drain has to wait.
+// The steps of docs/restarts.md take a server out of service and back. It has no clients, so its drains move nobody.
 func TestRestartSteps(t *testing.T) {
 	t.Parallel()
 	p := open(t, "restarts.md", "82")
