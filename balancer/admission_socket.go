@@ -38,6 +38,9 @@ func (o *tunnelOwner) Admit(t *tunnel.Tunnel, p []byte) tunnel.Wait {
 	conf := o.b.conf()
 	if o.hasTurn || conf.hasFixedRate() {
 		place := o.place
+		if !o.hasTurn && place == nil { // It need not wait, but drains go by the handshakes that have a place.
+			place = backendOf(o.comet).handshakes.Enter(o.address)
+		}
 		o.place = nil
 		o.hasTurn = false
 		o.watchHandshake(next, place)

@@ -151,7 +151,7 @@
 //
 // [New] starts none. [Balancer.Run] has one that follows the gossip, one that watches the file of comets, one for each
 // name to look up, one for the health checks of each comet, one that cleans up connections, one that begins drains,
-// three for each drain, one that rebalances, one for each comet that gives clients away then, those that watch the
+// five for each drain, one that rebalances, one for each comet that gives clients away then, those that watch the
 // TLS files, one that reports to the other balancers, and one for each report under way.
 //
 // [Balancer.Serve] has

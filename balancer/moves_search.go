@@ -185,6 +185,7 @@ func (s *search) claimOrFind(c *fleet.Comet) (result movewire.Result, isSilent b
 		s.leavePlace(concurrency.Unknown)
 		s.place = backendOf(c).handshakes.Enter(s.b.fleet.AddressKey(s.rq.IP))
 		s.placeAt = c
+		c.NoteArrival() // Otherwise all moves in progress would choose the same comet.
 	}
 	return s.ask(c, movewire.Claim)
 }
@@ -241,7 +242,6 @@ func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcom
 	b.whereabouts.Remember(rq.ClientID, tag)
 	b.drains.noteSessionFound(rq, t.at, c)
 	if t.absence == movewire.Released {
-		c.NoteArrival()
 		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)
 	}
 	return nil

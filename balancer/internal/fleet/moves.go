@@ -52,5 +52,5 @@ func (f *Fleet) PlaceMovedSession(r *RoutingKeys, asked []*Comet) *Comet {
 	return chosen
 }
 
-// NoteArrival counts a session that has moved to c in its load, until the comet reports that itself.
+// NoteArrival counts a session that is moving to c in its load, until the comet reports that itself.
 func (c *Comet) NoteArrival() { c.Load.placed.Add(1) }
