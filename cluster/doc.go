@@ -68,7 +68,7 @@
 //	id 5  state    uvarint: 1 up, 2 leaving; others are read as leaving
 //	id 6  load     uvarint, number of sessions
 //	id 7  started  uvarint, milliseconds since 1970 by that node's clock
-//	id 8  standing uvarint: 1 serving, 2 yielding, 3 cut off, 4 returning; see [Standing]
+//	id 8  standing uvarint: 1 serving, 2 yielding, 3 cut off, 4 returning, 5 starting; see [Standing]
 //	id 9  links    uvarint, number of a comet's two-way links
 //	id 10 inbound  uvarint, number of links that lead to a comet, but not back
 //	id 11 version  up to 64 bytes of A-Z a-z 0-9 . _ + -; others are ignored

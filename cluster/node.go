@@ -73,6 +73,9 @@ const (
 	CutOff
 	// Returning: it has stepped back, but has the links that it needs, and serves again if that lasts.
 	Returning
+	// Starting: it serves no clients yet, because the other comets are still subscribing there. Comets up to 0.6 do not know
+	// this value, and so never step back for such a comet.
+	Starting
 )
 
 // StoreState is how a comet sees the store of its durable channels. The gossip only carries it, for operators. It is

@@ -13,7 +13,7 @@ import (
 //
 // A Cloud may also have a method WaitReady(context.Context). The handshakes of remote clients are then answered only
 // after it has returned. When a comet starts, this keeps clients from publishing before the other comets have
-// subscribed here.
+// subscribed here. If it has the methods Starting and PeerProgressed of an *oort.Cloud, [Server.Starting] decides instead.
 //
 // If it has a method PeerSubscribed(sessionID, channel string), that is called when a peer has subscribed to a channel
 // below /oort/ or /seti/, before the peer gets the reply.

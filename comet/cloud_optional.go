@@ -1,12 +1,21 @@
 package comet
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Cloud is released and cannot grow, so further methods are found by type assertion. Without them, a feature is silently
 // off. cloud_optional_test.go has the compiler check that *oort.Cloud has its own.
 
 // readyCloud is a [Cloud] that handshakes can wait for, until it is linked with the other comets.
 type readyCloud interface{ WaitReady(ctx context.Context) }
+
+// startingCloud is a [Cloud] whose start lasts while its peers are subscribing, which may be too long to wait for.
+type startingCloud interface {
+	Starting(patience time.Duration) error
+	PeerProgressed(sessionID string)
+}
 
 // subscriptionCloud is a [Cloud] that is told when a peer subscribes to one of its channels.
 type subscriptionCloud interface {

@@ -344,14 +344,24 @@ func (s *session) isDismissed() bool {
 	return s.drain == drainDone
 }
 
-// failHealthCheck answers a health check of a comet that has stepped back, and reports whether it did.
+// failHealthCheck answers a health check of a comet that is starting or has stepped back, and reports whether it did.
 func (s *Server) failHealthCheck(ctx *fasthttp.RequestCtx, messages []bayeux.Message) bool {
 	a := s.steppedBack.Load()
-	if a == nil || !a.drained.Load() || !isHealthCheck(&ctx.Request.Header, messages) {
+	isCutOff := a != nil && a.drained.Load()
+	mayFail := isCutOff || s.isStarting()
+	if !mayFail || !isHealthCheck(&ctx.Request.Header, messages) {
 		return false
 	}
-	s.refuseRequest(ctx, RefusedCutOff, fasthttp.StatusServiceUnavailable, a.why())
-	return true
+	if isCutOff {
+		s.refuseRequest(ctx, RefusedCutOff, fasthttp.StatusServiceUnavailable, a.why())
+		return true
+	}
+	allowBlocking(ctx)
+	err := s.startingAfter(checkPatience)
+	if err != nil {
+		s.refuseRequest(ctx, RefusedStarting, fasthttp.StatusServiceUnavailable, err.Error())
+	}
+	return err != nil
 }
 
 // isHealthCheck recognises the requests with which balancers check a comet. A check's handshake differs from a

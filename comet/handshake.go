@@ -33,19 +33,20 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 		return x.denyWatch(reply)
 	}
 	peer := s.cloud != nil && ext != "" && !watcher
-	if !peer && x.local == nil {
-		s.WaitReady()
+	isRemoteClient := !peer && x.local == nil
+	if isRemoteClient && s.Starting() != nil {
+		return s.denyHandshake(reply, RefusedStarting, s.handshakeAdvice())
 	}
 	if s.leaving.Load() || (s.draining.Load() && !peer) {
 		return s.denyHandshake(reply, RefusedLeaving, s.handshakeAdvice())
 	}
-	if s.steppedBack.Load() != nil && !peer && x.local == nil {
+	if s.steppedBack.Load() != nil && isRemoteClient {
 		return s.denyHandshake(reply, RefusedCutOff, s.handshakeAdvice())
 	}
 	if peer && !x.mayOpenLink(ext) {
 		return s.denyHandshake(reply, RefusedPeerPlain, s.refusedPeerAdvice("", ""))
 	}
-	if isRemoteClient := !peer && x.local == nil; isRemoteClient && !x.findRoomForSession() {
+	if isRemoteClient && !x.findRoomForSession() {
 		advice := s.handshakeAdvice()
 		advice.Interval = fullInterval
 		return s.denyHandshake(reply, RefusedFull, advice)
@@ -175,7 +176,7 @@ func (s *Server) denyHandshake(reply bayeux.Reply, why Refusal, advice *bayeux.A
 	reply = reply.Fail(bayeux.ErrorHandshakeDenied)
 	reply.Advice = advice
 	switch why {
-	case RefusedLeaving, RefusedCutOff:
+	case RefusedLeaving, RefusedCutOff, RefusedStarting:
 		adviseOtherComet(&reply, bayeux.ElsewhereLeaving)
 	case RefusedFull:
 		adviseOtherComet(&reply, bayeux.ElsewhereFull)

@@ -25,6 +25,7 @@ const (
 	RefusedPolicy    Refusal = "policy"              // a handshake that the security policy denied
 	RefusedLeaving   Refusal = "leaving"             // the comet is going away
 	RefusedCutOff    Refusal = "cut_off"             // a handshake, or [503] a health check, while the comet has stepped back
+	RefusedStarting  Refusal = "starting"            // the same, until the other comets have subscribed here
 	RefusedFull      Refusal = "sessions"            // a handshake over MaxSessions, or near the limit on open files
 	RefusedDepth     Refusal = "depth"               // [400, 1007] JSON nested too deeply
 	RefusedPanic     Refusal = "panic"               // [500, 1011] an internal error

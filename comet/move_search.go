@@ -79,7 +79,9 @@ func (a *arrival) close() {
 
 func (a *arrival) run(isExpected bool) movewire.Result {
 	m, s := a.mover, a.mover.srv
-	s.WaitReady()
+	if s.isStarting() {
+		return movewire.Result{} // It has no session and takes none, so the balancer asks another comet.
+	}
 	_, departure, _ := m.lookUp(a.id)
 	if isExpected && departure != nil && departure.holds(func() bool { return departure.step == stepReleased }) {
 		m.takeBack(departure, movewire.NoComet) // The balancer has found no other comet.

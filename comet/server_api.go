@@ -21,15 +21,9 @@ func (s *Server) Path() string { return s.cfg.Path }
 // MaxMessageSize returns [Config.MaxMessageSize].
 func (s *Server) MaxMessageSize() int { return s.cfg.MaxMessageSize }
 
-// InService reports whether what is published now reaches the other comets: this one has neither left nor stepped back.
+// InService reports whether the comet has neither left nor stepped back. Unless it is still [Server.Starting], what is
+// published now then reaches the other comets.
 func (s *Server) InService() bool { return !s.leaving.Load() && s.steppedBack.Load() == nil }
-
-// WaitReady returns when a comet that has just started is linked to the others, or has waited long enough.
-func (s *Server) WaitReady() {
-	if c, ok := s.cloud.(readyCloud); ok {
-		c.WaitReady(s.life)
-	}
-}
 
 // Reserved reports whether a channel belongs to the protocol or to the cloud, and so is not for applications.
 func Reserved(channel string) bool {

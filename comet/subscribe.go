@@ -39,6 +39,9 @@ func (x *exchange) handleSubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux
 	if bad != "" {
 		return reply.Fail(bad)
 	}
+	if x.session.peer {
+		x.srv.notifyPeerProgressed(x.session)
+	}
 	p := x.parseResumeRequest(m)
 	for i, name := range names {
 		x.prepareSubscribe(m, names, i)

@@ -46,7 +46,6 @@ type Cloud struct {
 	comet   Comet
 	log     *zap.Logger
 	wake    chan struct{} // holds one token when Run has something to look at
-	ready   chan struct{} // closed, with mu held, when WaitReady no longer needs to block
 
 	components *components // has a lock of its own
 
@@ -63,6 +62,7 @@ type Cloud struct {
 	confirmWaits   map[string]*confirmWait      // pending Confirmed calls, by channel
 	sessionsToDrop []string                     // sessions for Run to drop
 	warnings       map[string]*loglimit.Limiter // by kind of line
+	startup        startup                      // see ready.go
 	running        bool                         // Run was called
 	closing        bool                         // Run is about to return
 }
@@ -84,7 +84,7 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 		log:          cfg.Log,
 		components:   newComponents(),
 		wake:         make(chan struct{}, 1),
-		ready:        make(chan struct{}),
+		startup:      startup{ready: make(chan struct{}), long: make(chan struct{}), began: time.Now()},
 		links:        make(map[string]*link),
 		peers:        make(map[string]*peer),
 		sessions:     make(map[string]*peer),
@@ -124,6 +124,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 		return errors.New("oort: Run called twice")
 	}
 	c.running = true
+	c.startup.began = time.Now()
 	c.mu.Unlock()
 
 	var views <-chan *cluster.View
@@ -135,17 +136,17 @@ func (c *Cloud) Run(ctx context.Context) error {
 	standing.Go(func() { c.maintainStanding(ctx) })
 	standing.Go(func() { c.notifyMembership(ctx) })
 	standing.Go(func() { c.announcePeersPeriodically(ctx) })
-	start, known := syncedChan(c.members), false
+	synced := syncedChan(c.members)
 	for {
 		wait := c.reconcileLinks(func(l *link) {
 			lctx, cancel := context.WithCancel(ctx)
 			l.cancel = cancel
+			l.startedAt = time.Now()
+			l.progressAt = l.startedAt
 			links.Go(func() { l.run(lctx) })
 		})
 		c.dropReplacedSessions()
-		if known {
-			c.checkReady()
-		}
+		recheck := c.checkReady()
 		var timer <-chan time.Time
 		if wait > 0 {
 			timer = time.After(wait)
@@ -162,8 +163,8 @@ func (c *Cloud) Run(ctx context.Context) error {
 			} else {
 				c.applyView(v)
 			}
-		case <-start:
-			start, known = nil, true
+		case <-synced:
+			synced = nil
 			select { // pick up the synced view
 			case v := <-views:
 				if v != nil {
@@ -171,7 +172,9 @@ func (c *Cloud) Run(ctx context.Context) error {
 				}
 			default:
 			}
+			c.noteCometsKnown()
 		case <-c.wake:
+		case <-recheck:
 		case <-timer:
 		}
 	}
@@ -202,7 +205,7 @@ func (c *Cloud) beginShutdown() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closing = true
-	c.setReady()
+	closeOnce(c.startup.ready)
 	for _, l := range c.links {
 		c.applyLinkEvent(l, evStop)
 	}

@@ -61,7 +61,8 @@
 //
 // The join is repeated after [Config.JoinRetry] if its last reply is unsuccessful. It is also repeated when a broken
 // connection resumes, since parts of it may have been lost. A batch of more than 32 KiB is split into several, in
-// order.
+// order. A Halley comet gets long runs of channels as arrays, one in each batch. If it refuses an array, those channels
+// are sent again one by one.
 //
 // # Older versions
 //
@@ -80,9 +81,17 @@
 // time. When a session at a peer ends, the link forgets the state of that session and starts over with the next join.
 // [Cloud.Confirmed] lets the reply to a subscribe wait until the established links have caught up.
 //
-// A comet that has just started has no links, so no other comet forwards anything to it or gets anything from it.
-// [Cloud.WaitReady] lets its clients wait until all comets that it knows by then are linked in both directions or
-// have turned out to be unreachable.
+// # Starting
+//
+// What is published at a comet that has just started is lost to the peers that have not subscribed there yet. So the comet
+// is ready only when each comet that it knows is linked in both directions, cannot be reached, or has made no progress for
+// [Config.ConfirmTimeout], and at the latest after a minute. Progress is a peer's first handshake, and each part of a join.
+// A join has the channels that were observed when it began, and every kind of peer ends it with the same message, so
+// channels that are added later prolong nothing. A comet that is ready stays so.
+//
+// Until then it gossips [cluster.Starting], and does not step back. [Cloud.Starting] lets requests wait for a quick start,
+// and has them declined once a join is still advancing after [Config.ConfirmTimeout]. Links never wait for readiness, so
+// comets that start together do not wait for each other's.
 //
 // # Components
 //
@@ -121,7 +130,7 @@
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake and PeerGone neither block nor call the [Comet]. PeerMessage and PeerSubscribed call
 //     components. Confirmed blocks for at most [Config.ConfirmTimeout]. Once a peer has timed out, Confirmed does not
-//     wait for it until it answers again. WaitReady blocks only at startup, for at most the same time.
+//     wait for it until it answers again. WaitReady blocks only at startup, for at most a minute.
 //
 // # Goroutines
 //

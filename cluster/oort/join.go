@@ -11,15 +11,6 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 )
 
-// A batch is sent in one frame, and peers limit the frame size (CometD's maxMessageSize is 64 KiB by
-// default). Larger batches are split, preserving order.
-const (
-	maxBatchBytes = 32 << 10
-	// requestBytes is what a request takes besides its channel and data: id,
-	// clientId and the names of the fields.
-	requestBytes = 192
-)
-
 // task is the next thing to send on a link.
 type task struct {
 	session  uint64
@@ -40,19 +31,38 @@ func (l *link) sendPending(ctx context.Context, cl *client.Client) bool {
 			l.cloud.notifyResubscribing(t.peerID)
 			t.requests = append(t.renewals, t.requests...)
 		}
-		var last bool
-		for batch := range splitBatches(t.requests) {
-			replies, err := sendBatch(ctx, cl, batch)
-			if err != nil {
-				l.cloud.retryChanges(l, t)
-				return false
-			}
-			last = l.cloud.applyReplies(l, t.session, batch, replies)
+		if isHalley := cl.Counts(); t.join && isHalley {
+			t.requests = mergeSubscribes(t.requests)
+		}
+		last, err := l.sendRequests(ctx, cl, t.session, t.requests)
+		if err != nil {
+			l.cloud.retryChanges(l, t)
+			return false
 		}
 		if t.join && !l.cloud.finishJoin(l, t.session, last) {
 			return false
 		}
 	}
+}
+
+// sendRequests sends requests in batches and applies the replies. It reports whether the last reply was successful.
+func (l *link) sendRequests(ctx context.Context, cl *client.Client, session uint64, reqs []client.Request) (last bool, err error) {
+	for batch := range splitBatches(reqs) {
+		replies, err := sendBatch(ctx, cl, batch)
+		if err != nil {
+			return false, err
+		}
+		// The reply to an array does not say which channel was refused, and the peer has skipped those after it.
+		if isRefusedArray := isArray(batch[0]) && !replies[0].Successful; isRefusedArray {
+			last, err = l.sendRequests(ctx, cl, session, subscribeEach(batch[0].Subscription))
+			if err != nil {
+				return false, err
+			}
+			continue
+		}
+		last = l.cloud.applyReplies(l, session, batch, replies)
+	}
+	return last, nil
 }
 
 // nextTask returns the link's next task, which is empty if there is nothing to send.
@@ -85,15 +95,16 @@ func (c *Cloud) joinBatch(l *link) []client.Request {
 	reqs := make([]client.Request, 0, len(c.interests)+3)
 	reqs = append(reqs, client.SubscribeRequest(channelCloud))
 	channels := make([]string, 0, len(c.interests))
+	if len(l.subscriptions) == 0 {
+		l.subscriptions = make(map[string]subscription, len(c.interests)) // The peer sees no progress while the map grows.
+	}
 	for ch := range c.interests {
 		channels = append(channels, ch)
 		l.subscriptions[ch] = subscriptionSent
 		delete(l.dirty, ch)
 	}
 	slices.Sort(channels)
-	for _, ch := range channels {
-		reqs = append(reqs, client.SubscribeRequest(ch))
-	}
+	reqs = append(reqs, subscribeEach(channels)...)
 	for list := range splitURLs(c.linkedURLs(), maxBatchBytes/2) {
 		reqs = append(reqs, client.PublishRequest(channelCloud, mustJSON(list)))
 	}
@@ -149,25 +160,34 @@ func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, re
 	if l.state == Joined && l.gossip != gossipFailed {
 		l.late = false
 	}
-	for i, req := range batch {
-		if len(req.Subscription) == 0 || req.Subscription[0] == channelCloud {
-			continue
-		}
-		ch := req.Subscription[0]
-		switch {
-		case req.Channel == bayeux.MetaUnsubscribe:
-			delete(l.subscriptions, ch)
-		case replies[i].Successful:
-			l.subscriptions[ch] = subscriptionConfirmed
-		default:
-			l.subscriptions[ch] = subscriptionDenied
-			c.counts.denied.Add(1)
-			c.warnLimited("denied", "a comet refuses to forward a channel",
-				zap.String("url", l.url), zap.String("channel", ch), zap.String("error", replies[i].Error))
-		}
-		c.releaseWaiters(ch)
+	last := replies[len(replies)-1].Successful
+	if l.state == Joining && last {
+		c.noteProgress(l)
 	}
-	return replies[len(replies)-1].Successful
+	for i, req := range batch {
+		for _, ch := range req.Subscription {
+			c.applyReply(l, req.Channel, ch, &replies[i])
+		}
+	}
+	return last
+}
+
+// applyReply records the reply to a subscribe or an unsubscribe of one channel. The lock is held.
+func (c *Cloud) applyReply(l *link, metaChannel, ch string, reply *client.Reply) {
+	switch {
+	case ch == channelCloud:
+		return
+	case metaChannel == bayeux.MetaUnsubscribe:
+		delete(l.subscriptions, ch)
+	case reply.Successful:
+		l.subscriptions[ch] = subscriptionConfirmed
+	default:
+		l.subscriptions[ch] = subscriptionDenied
+		c.counts.denied.Add(1)
+		c.warnLimited("denied", "a comet refuses to forward a channel",
+			zap.String("url", l.url), zap.String("channel", ch), zap.String("error", reply.Error))
+	}
+	c.releaseWaiters(ch)
 }
 
 // retryChanges marks unanswered subscription changes as dirty again.
@@ -203,42 +223,6 @@ func (c *Cloud) finishJoin(l *link, session uint64, successful bool) bool {
 	}
 	c.applyLinkEvent(l, evJoined)
 	return true
-}
-
-// splitBatches cuts requests into pieces of at most maxBatchBytes, in order.
-func splitBatches(reqs []client.Request) func(yield func([]client.Request) bool) {
-	return splitBySize(reqs, maxBatchBytes, func(r client.Request) int {
-		n := requestBytes + len(r.Channel) + len(r.Data)
-		for _, s := range r.Subscription {
-			n += len(s)
-		}
-		return n
-	})
-}
-
-// splitURLs cuts a list of URLs into pieces of at most limit bytes; an empty list is one
-// empty piece.
-func splitURLs(urls []string, limit int) func(yield func([]string) bool) {
-	if len(urls) == 0 {
-		return func(yield func([]string) bool) { yield([]string{}) }
-	}
-	return splitBySize(urls, limit, func(u string) int { return len(u) + len(`"",`) })
-}
-
-func splitBySize[T any](list []T, limit int, size func(T) int) func(yield func([]T) bool) {
-	return func(yield func([]T) bool) {
-		for begin := 0; begin < len(list); {
-			end, n := begin+1, size(list[begin])
-			for end < len(list) && n+size(list[end]) <= limit {
-				n += size(list[end])
-				end++
-			}
-			if !yield(list[begin:end:end]) {
-				return
-			}
-			begin = end
-		}
-	}
 }
 
 // RepeatJoin makes a server of CometD before 3.0.9 send its users and its parts of all objects again, which it does only

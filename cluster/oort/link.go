@@ -38,6 +38,8 @@ type link struct {
 	since         time.Time   // when state began
 	downSince     time.Time   // when it was last connected, or was made
 	unjoinedSince time.Time   // when it was last joined, or was made
+	startedAt     time.Time   // when it began to dial
+	progressAt    time.Time   // when a join with its comet last advanced, while the cloud was starting
 	lastErr       error       // what ended the last attempt
 	warned        lastWarning // the last "not joined" warning
 	static        bool        // the configuration wants it
@@ -71,7 +73,7 @@ func newLink(c *Cloud, url, alias string, now time.Time) *link {
 	l := &link{
 		cloud: c, url: url, alias: alias,
 		wake:  make(chan struct{}, 1),
-		state: Dialing, since: now, downSince: now, unjoinedSince: now,
+		state: Dialing, since: now, downSince: now, unjoinedSince: now, startedAt: now, progressAt: now,
 		subscriptions: make(map[string]subscription), dirty: make(map[string]struct{}),
 	}
 	l.origin.Store(new(string))

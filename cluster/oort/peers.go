@@ -11,9 +11,10 @@ import (
 // peer is a comet that has handshaken with this one: the session of its link to us.
 // (CometD: ServerCometInfo.) All fields are guarded by the cloud's mu.
 type peer struct {
-	session string
-	id, url string
-	joined  bool // its join was received
+	session      string
+	id, url      string
+	joined       bool // its join was received
+	hasBegunJoin bool // it has subscribed while the cloud was starting
 }
 
 // PeerHandshake accepts or refuses the handshake of another comet. The argument raw is the value of [ExtKey] in the
@@ -46,6 +47,7 @@ func (c *Cloud) admitPeer(sessionID string, ext *handshakeExt) Refusal {
 		return RefusedLeaving
 	}
 	p := &peer{session: sessionID, id: ext.ID, url: ext.URL}
+	isFirstSession := c.peers[ext.ID] == nil
 	if old := c.peers[ext.ID]; old != nil {
 		// The same incarnation again: use the newer session, and keep the join state.
 		p.joined = old.joined
@@ -73,6 +75,9 @@ func (c *Cloud) admitPeer(sessionID string, ext *handshakeExt) Refusal {
 		if l == nil {
 			return "" // the peer gets our messages, but not the reverse; ensureLink has logged it
 		}
+	}
+	if isFirstSession {
+		c.noteProgress(l)
 	}
 	l.goodbyeAt, l.refusals = time.Time{}, 0
 	if l.gossip != gossipUp {

@@ -1,76 +1,153 @@
 package oort
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 )
 
-// WaitReady waits until every comet that was known at the start is linked in both directions or cannot be reached.
-// Until then, this comet and the others can miss each other's messages. WaitReady returns at the latest after
-// [Config.ConfirmTimeout] or when ctx ends. After one call has timed out, WaitReady returns at once.
-func (c *Cloud) WaitReady(ctx context.Context) {
-	select {
-	case <-c.ready:
-		return
-	default:
+// This file has the rule of "Starting" in the package overview.
+
+const (
+	// maxStartTime is how long a comet waits for peers that keep making progress.
+	maxStartTime = time.Minute
+	// maxMissing bounds the comets that are named in a log line.
+	maxMissing = 10
+)
+
+var errStarting = errors.New("starting: waiting for the other comets to subscribe to their channels")
+
+// startup is the state of a cloud until it is ready. The cloud's mu guards the fields, and is held to close the channels.
+type startup struct {
+	ready chan struct{} // This is closed when the comet may take publishes and sessions.
+	long  chan struct{} // This is closed when a join has turned out to take longer than requests should wait.
+
+	began       time.Time
+	firstWaitAt time.Time // This is zero until somebody waits.
+	knowsComets bool      // The first view of the cluster is complete.
+}
+
+// WaitReady waits until the other comets have subscribed here, or are no longer waited for, or ctx ends. Until then, they
+// can miss what is published here. That takes at most a minute; see "Starting" in the package overview.
+func (c *Cloud) WaitReady(ctx context.Context) { c.awaitReady(ctx, nil) }
+
+// Starting returns nil once [Cloud.WaitReady] would not block, and until then an error that says what the comet waits for.
+// Most starts take only a few round trips, so Starting first waits for up to patience, unless this start is known to be long.
+func (c *Cloud) Starting(patience time.Duration) error {
+	if patience > 0 && !c.isReady() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		c.awaitReady(ctx, c.startup.long)
 	}
-	timer := time.NewTimer(c.cfg.ConfirmTimeout)
-	defer timer.Stop()
-	select {
-	case <-c.ready:
+	if !c.isReady() {
+		return errStarting
+	}
+	return nil
+}
+
+func (c *Cloud) isReady() bool { return isClosed(c.startup.ready) }
+
+// awaitReady waits until the cloud is ready, ctx ends or giveUp is closed. It applies the time limits itself, because Run may
+// not have been called.
+func (c *Cloud) awaitReady(ctx context.Context, giveUp <-chan struct{}) {
+	if c.isReady() || isClosed(giveUp) {
 		return
-	case <-ctx.Done():
-		return
-	case <-timer.C:
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.setReady() {
-		return
-	}
-	if missing := c.startingLinkURLs(); len(missing) > 0 {
-		c.log.Warn("accepting clients although not all comets are linked yet", zap.Strings("missing", missing))
-	} else {
-		c.log.Warn("accepting clients although the other comets are not known yet")
-	}
-}
-
-// setReady releases the callers of WaitReady. It returns false if the cloud was already ready. The
-// lock is held.
-func (c *Cloud) setReady() bool {
-	select {
-	case <-c.ready:
-		return false
-	default:
-		close(c.ready)
-		return true
-	}
-}
-
-// checkReady marks the cloud as ready if no link is still starting. Call it only once the cluster view
-// is synced.
-func (c *Cloud) checkReady() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.startingLinkURLs()) == 0 {
-		c.setReady()
-	}
-}
-
-// maxMissing bounds the comets that are named in a log line.
-const maxMissing = 10
-
-// startingLinkURLs lists up to maxMissing comets whose links are still starting. The lock is held.
-func (c *Cloud) startingLinkURLs() []string {
-	var urls []string
-	for u, l := range c.links {
-		if len(urls) < maxMissing && c.isLinkStarting(l) {
-			urls = append(urls, u)
+	c.startup.firstWaitAt = cmp.Or(c.startup.firstWaitAt, time.Now())
+	c.mu.Unlock()
+	c.wakeRun()
+	for {
+		select {
+		case <-c.checkReady():
+		case <-c.startup.ready:
+			return
+		case <-giveUp:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
-	return urls
+}
+
+// PeerProgressed reports that a peer has sent a subscribe. A comet that starts keeps waiting for a peer whose join advances.
+func (c *Cloud) PeerProgressed(sessionID string) {
+	if c.isReady() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.sessions[sessionID]
+	if p == nil || p.joined {
+		return // What follows the join are the channels that the peer's clients have added since, and they may never end.
+	}
+	p.hasBegunJoin = true
+	if l := c.linkTo(p.url); l != nil {
+		c.noteProgress(l)
+	}
+}
+
+// noteProgress records that the join with the comet at the end of l has advanced, in either direction. The lock is held.
+func (c *Cloud) noteProgress(l *link) {
+	if c.isReady() {
+		return
+	}
+	l.progressAt = time.Now()
+	isLong := l.progressAt.Sub(l.startedAt) >= c.cfg.ConfirmTimeout
+	if isLong && closeOnce(c.startup.long) {
+		c.log.Info("declining clients until the other comets have subscribed to their channels", zap.String("url", l.url))
+	}
+}
+
+// checkReady marks the cloud as ready if nothing is left to wait for. Otherwise the result says when to check again.
+func (c *Cloud) checkReady() (again <-chan time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isReady() {
+		return nil
+	}
+	missing, lastProgress := c.unfinishedJoins()
+	left := time.Until(lastProgress.Add(c.cfg.ConfirmTimeout))
+	if !c.startup.knowsComets {
+		// The view gets as long as it needs while that delays nobody.
+		waitingSince := cmp.Or(c.startup.firstWaitAt, time.Now())
+		left = max(left, time.Until(waitingSince.Add(c.cfg.ConfirmTimeout)))
+	}
+	left = min(left, maxStartTime-time.Since(c.startup.began))
+	switch {
+	case left > 0:
+		return time.After(left)
+	case len(missing) > 0:
+		c.log.Warn("accepting clients although not all comets are linked yet", zap.Strings("missing", missing[:min(len(missing), maxMissing)]))
+	case !c.startup.knowsComets:
+		c.log.Warn("accepting clients although the other comets are not known yet")
+	case isClosed(c.startup.long):
+		c.log.Info("accepting clients", zap.Duration("after", time.Since(c.startup.began)))
+	}
+	close(c.startup.ready)
+	return nil
+}
+
+// unfinishedJoins returns the URLs of the comets that are on their way to a two-way link, and when the last of them made
+// progress. The lock is held.
+func (c *Cloud) unfinishedJoins() (urls []string, lastProgress time.Time) {
+	for u, l := range c.links {
+		p := c.peers[cmp.Or(l.peerID, l.formerID)]
+		isSubscribing := p != nil && p.hasBegunJoin && !p.joined // It goes on even if our link to it breaks.
+		if !isSubscribing && !c.isLinkStarting(l) {
+			continue
+		}
+		urls = append(urls, u)
+		if l.progressAt.After(lastProgress) {
+			lastProgress = l.progressAt
+		}
+	}
+	slices.Sort(urls)
+	return urls, lastProgress
 }
 
 // isLinkStarting reports whether a link is on its way to being joined in both directions.
@@ -97,4 +174,29 @@ func syncedChan(m Members) <-chan struct{} {
 	known := make(chan struct{})
 	close(known)
 	return known
+}
+
+// noteCometsKnown is called when there is a link for each comet of the first complete view.
+func (c *Cloud) noteCometsKnown() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.startup.knowsComets = true
+}
+
+func isClosed(signal <-chan struct{}) bool {
+	select {
+	case <-signal:
+		return true
+	default:
+		return false
+	}
+}
+
+// closeOnce closes signal, and reports whether it was open. The caller keeps others from closing it meanwhile.
+func closeOnce(signal chan struct{}) (wasOpen bool) {
+	if isClosed(signal) {
+		return false
+	}
+	close(signal)
+	return true
 }

@@ -18,6 +18,7 @@ import (
 
 // startWaitReady runs WaitReady in the bubble and tells whether it has returned.
 func startWaitReady(ctx context.Context, c *Cloud) (returned func() bool) {
+	c.noteCometsKnown()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -110,7 +111,7 @@ func TestReadyIsBounded(t *testing.T) {
 		for _, wait := range []struct {
 			ctx  context.Context
 			want time.Duration
-		}{{ctx, 10 * time.Millisecond}, {t.Context(), c.cfg.ConfirmTimeout}, {t.Context(), 0}} {
+		}{{ctx, 10 * time.Millisecond}, {t.Context(), c.cfg.ConfirmTimeout - 10*time.Millisecond}, {t.Context(), 0}} {
 			began := time.Now()
 			c.WaitReady(wait.ctx)
 			if d := time.Since(began); d != wait.want {
@@ -163,12 +164,7 @@ func TestReadyWaitsForTheCluster(t *testing.T) {
 		go func() { done <- c.Run(ctx) }()
 		isReady := func() bool {
 			synctest.Wait()
-			select {
-			case <-c.ready:
-				return true
-			default:
-				return false
-			}
+			return c.isReady()
 		}
 		if isReady() {
 			t.Error("ready before it is known who is there")

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // standingChecks is how often the standing is decided within Config.StepBackAfter.
@@ -31,6 +32,7 @@ func (c *Cloud) maintainStanding(ctx context.Context) {
 	if !gossips || !able {
 		return
 	}
+	c.announceStart(ctx, members)
 	patience := cmp.Or(c.cfg.StepBackAfter, defaultStepBackAfter)
 	period := max(patience/standingChecks, time.Millisecond)
 	tick := time.NewTicker(period)
@@ -70,6 +72,29 @@ func (c *Cloud) maintainStanding(ctx context.Context) {
 		case was && !r.cutOff:
 			c.log.Info("serving again: this comet is no longer cut off", zap.Int("links", self.Links))
 		}
+	}
+}
+
+const (
+	// quickStart is how long a start may take without being gossiped. The news would outlast it, and delay moves for nothing.
+	quickStart = 200 * time.Millisecond
+	// recheckTime is how long balancers may take to notice that a comet passes its health checks again.
+	recheckTime = 500 * time.Millisecond
+)
+
+// announceStart gossips that the comet is starting, and returns when that is over or ctx has ended.
+func (c *Cloud) announceStart(ctx context.Context, members standingMembers) {
+	select {
+	case <-c.startup.ready: // The end of ctx closes it too.
+		return
+	case <-time.After(quickStart):
+	}
+	members.SetStanding(cluster.Starting, 0, 0)
+	<-c.startup.ready
+	// A comet that is stopping releases its sessions on this news, so the balancers must know first.
+	if sleep.For(ctx, recheckTime) {
+		self, _, _ := c.surveyLinks(members.View())
+		members.SetStanding(cluster.Serving, self.Links, self.Inbound)
 	}
 }
 

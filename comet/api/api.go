@@ -142,7 +142,9 @@ func (a *API) isAccepting() bool {
 
 // admitRequest admits a request, which must then call serving.Done.
 func (a *API) admitRequest() bool {
-	a.server.WaitReady()
+	if a.server.Starting() != nil {
+		return false
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed || !a.server.InService() {

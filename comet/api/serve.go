@@ -55,7 +55,7 @@ func internalError(err error) *failure {
 const codeElsewhere = "elsewhere"
 
 func outOfService() *failure {
-	return newFailure(http.StatusServiceUnavailable, codeElsewhere, "this comet is leaving or cut off, and has done nothing; ask another")
+	return newFailure(http.StatusServiceUnavailable, codeElsewhere, "this comet is starting, leaving or cut off, and has done nothing; ask another")
 }
 
 // routeRequest returns the body of a successful answer, or the failure.

@@ -74,12 +74,13 @@ func (c *moveCluster) Obstacle() movewire.Reason {
 	for _, other := range c.node.members.View().Nodes {
 		isOtherComet := other.Role == cluster.RoleComet && other.Tag != string(c.node.server.Tag())
 		hasSteppedBack := other.Standing == cluster.CutOff || other.Standing == cluster.Returning
+		isStarting := other.State == cluster.Up && other.Standing == cluster.Starting
 		switch {
 		case other.State.Live() && other.MoveKey == "":
 			return movewire.MixedCluster
-		case isOtherComet && other.State == cluster.Up && !hasSteppedBack:
+		case isOtherComet && other.State == cluster.Up && !hasSteppedBack && !isStarting:
 			why = ""
-		case isOtherComet && why != "" && c.mayBePaused(other):
+		case isOtherComet && why != "" && (isStarting || c.mayBePaused(other)):
 			why = movewire.Link
 		}
 	}

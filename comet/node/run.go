@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,17 +132,21 @@ func (n *Node) reportLoad(ctx context.Context) error {
 }
 
 // Ready returns nil if the node should get new clients, and otherwise why not: it is leaving, does not know the other
-// nodes yet, or has stepped back because it is cut off from them. Use it in the program's readiness check.
+// nodes yet, waits for them to subscribe here, or has stepped back because it is cut off from them.
+// Use it in the program's readiness check.
 func (n *Node) Ready() error {
 	if n.leaving.Load() {
 		return errors.New("leaving")
 	}
+	if isAlone := n.members == nil && len(n.cfg.Links.Static) == 0; isAlone {
+		return nil
+	}
 	if n.members == nil {
-		return nil // only a comet that gossips steps back
+		return n.cloud.Starting(0) // Only a comet that gossips steps back.
 	}
 	select {
 	case <-n.members.Synced():
-		return n.cloud.CutOff()
+		return cmp.Or(n.cloud.Starting(0), n.cloud.CutOff())
 	default:
 		return errors.New("the other nodes are not known from the gossip yet")
 	}

@@ -37,12 +37,12 @@ type handover struct {
 
 // catchUp returns when this comet knows who is present at the others, or has waited long enough.
 func (p *Presence) catchUp(ctx context.Context) {
+	if p.synced != nil {
+		receive(ctx, p.synced)
+	}
+	p.cloud.WaitReady(ctx)
 	linking, cancel := context.WithTimeout(ctx, partsTimeout)
 	defer cancel()
-	if p.synced != nil {
-		receive(linking, p.synced)
-	}
-	p.cloud.WaitReady(linking)
 	var have, asked []string
 	pollUntil(linking, func() bool {
 		have = p.shared.Owners()
