@@ -57,6 +57,7 @@ type Balancer struct {
 	stopOnce      sync.Once
 
 	// Safe for any goroutine.
+	stopNotice    atomic.Pointer[stopNotice]
 	admission     *admission
 	connLimiter   *connLimiter
 	lossBackoff   *lostsession.Backoff // tracks sessions that are lost right after their handshake

@@ -173,7 +173,8 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {
 		answer = withHeader(answer, body, fasthttp.HeaderStrictTransportSecurity, hsts)
 	}
-	c.closeAfterWrite = l.stopping
+	isTLSPoll := c.tls != nil && c.kind == recordPoll
+	c.closeAfterWrite = l.stopping || l.b.closesAheadOfStop(isTLSPoll)
 	if c.closeAfterWrite {
 		answer = withHeader(answer, body, fasthttp.HeaderConnection, "close")
 	}

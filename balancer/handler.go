@@ -64,7 +64,7 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 			}
 			c := clientConnOf(ctx.Conn())
 			hasLostSlot := c != nil && c.slot != nil && c.slot.released.Load()
-			if b.isStopping() || hasLostSlot {
+			if hasLostSlot || b.closesForStop(ctx) {
 				ctx.SetConnectionClose()
 			}
 			headers.RestoreNames(ctx)
@@ -130,6 +130,7 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 		b.refuseRequest(ctx, reasonOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the balancer's setting origins\n")
 	case under:
 		b.serveBayeux(ctx, rq, body)
+		b.markTLSPoll(rq)
 	case b.pages == nil || !b.pages(ctx):
 		b.serveAppRequest(ctx, rq, body)
 	}

@@ -264,6 +264,7 @@ func (p *process) announceAddrs(ctx context.Context) error {
 // delayStop makes the balancer not ready, and waits for --stop-delay or until ctx ends. An orchestrator sends SIGTERM
 // while it is still taking the balancer out of its routes, so clients go on arriving for some seconds.
 func (p *process) delayStop(ctx context.Context) {
+	p.balancer.AnnounceStop()
 	p.stopping.Store(true)
 	select {
 	case <-time.After(p.set.stopDelay):
