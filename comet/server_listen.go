@@ -165,6 +165,7 @@ type inOwnServer struct{}
 func (s *Server) ownHandler(ctx *fasthttp.RequestCtx) {
 	ctx.SetUserValue(inOwnServer{}, true)
 	s.Handler(ctx)
+	s.releaseAPIConnection(ctx)
 }
 
 // ownsConn reports whether the comet is responsible for closing a hijacked connection. A fasthttp server
