@@ -57,6 +57,7 @@ type Balancer struct {
 	stopOnce      sync.Once
 
 	// Safe for any goroutine.
+	deliveries    lastDeliveries
 	stopNotice    atomic.Pointer[stopNotice]
 	admission     *admission
 	connLimiter   *connLimiter

@@ -81,6 +81,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		})
 		b.loops.WaitStarted() // or the first connections would be served by goroutines
 	}
+	defer b.awaitSessionEndings() // The loops cut off their last clients when they end.
 	defer watching.Wait()
 	defer unwatch()
 	served := make(chan error, len(acceptors))

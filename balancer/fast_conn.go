@@ -77,6 +77,8 @@ type fastConn struct {
 func (c *fastConn) Ready(_ *eventloop.Socket, e eventloop.Events) {
 	c.hungUp = c.hungUp || e&eventloop.Hangup != 0
 	switch {
+	case e&eventloop.Ended != 0 && c.state == clientDetached:
+		c.cutOff()
 	case e&eventloop.Ended != 0:
 		c.Abort()
 	case e&eventloop.Expired != 0:

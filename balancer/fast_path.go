@@ -264,7 +264,7 @@ func (fp *fastPath) closeUnusedConns() {
 	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(c *fastConn) bool { return !c.sentData }) })
 }
 
-// closeAll closes all connections.
+// closeAll closes all connections but the WebSockets, which close by themselves once the stop time is over.
 func (fp *fastPath) closeAll() {
-	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(*fastConn) bool { return true }) })
+	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(c *fastConn) bool { return c.state != clientDetached }) })
 }

@@ -46,6 +46,9 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 			if c.handoff != nil && c.handoff.resumed != nil {
 				detached = c.handoff.resumed.socket
 			}
+			if detached != nil {
+				c.movingSession.Store(&movingSession{carriedSession: detached.carried, upgrade: detached.upgrade})
+			}
 		}
 		defer func() {
 			if r := recover(); r != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // ErrHandedOver tells Serve that another process already accepts connections on the same sockets. Cancel Serve's
@@ -28,6 +29,8 @@ const (
 	firstByteGrace = 100 * time.Millisecond
 	// cleanupTimeout is how long to wait for closed connections to be cleaned up.
 	cleanupTimeout = 2 * time.Second
+	// clientsTick is the interval at which a stopping balancer checks whether it is done.
+	clientsTick = 5 * time.Millisecond
 )
 
 // shutDown shuts down everything that Serve started and waits for it to end. within is the time that requests
@@ -54,18 +57,31 @@ func (b *Balancer) shutDown(within time.Duration) {
 		b.log.Warn("some requests did not end in time", zap.Int("connections", b.clients.len()+b.fast.len()))
 	}
 	closing.Wait()
-	b.tunnels.CloseGradually(ctx, tunnel.Stopping, 0, minTunnelAge(within)) // upgrades that were still in progress
-	b.tunnels.CloseAll(tunnel.Stopping)
-	b.waitForClients(ctx)
+	deadline, _ := ctx.Deadline()
+	for b.hasClients() && sleep.For(ctx, clientsTick) { // Upgrades in progress may still open tunnels.
+		b.tunnels.CloseGradually(ctx, tunnel.Stopping, 0, minTunnelAge(time.Until(deadline)))
+	}
+	b.closeRemainingClients()
+}
+
+// closeRemainingClients ends what is left when the stop time is over.
+func (b *Balancer) closeRemainingClients() {
+	moving := b.clients.movingSessions()
 	b.handshaking.closeAll()
 	b.clients.closeMatching(hasNoTunnel) // the tunnels may still be writing their close frames
 	b.fast.closeAll()
 	for _, c := range b.fleet.Snapshot().Comets {
 		backendOf(c).pool.Interrupt(upstream.Lost)
 	}
-	ctx, cancel = context.WithTimeout(context.Background(), cleanupTimeout)
-	defer cancel()
-	b.waitForClients(ctx)
+	// Sessions are ended only now, because the interruption would also hit the requests that end them.
+	b.deliveries.isTimeUp.Store(true)
+	b.tunnels.CloseAll(tunnel.Stopping)
+	for _, s := range moving {
+		b.endCutOffSession(s.carriedSession, s.upgrade)
+	}
+	for began := time.Now(); b.hasClients() && time.Since(began) < cleanupTimeout; {
+		time.Sleep(clientsTick)
+	}
 	b.clients.closeMatching(anyConn)
 }
 
@@ -123,17 +139,9 @@ func shutdownClosePeriod(n int, stopTime time.Duration) time.Duration {
 // only once per session, even if that fails, so closing earlier would lose subscriptions.
 func minTunnelAge(stopTime time.Duration) time.Duration { return min(time.Second, stopTime/4) }
 
-// waitForClients waits until no connection of a client is left, or ctx ends.
-func (b *Balancer) waitForClients(ctx context.Context) {
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for b.clients.len() > 0 || b.fast.len() > 0 || b.tunnels.Len() > 0 {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+// hasClients reports whether any connection of a client is left.
+func (b *Balancer) hasClients() bool {
+	return b.clients.len() > 0 || b.fast.len() > 0 || b.tunnels.Len() > 0
 }
 
 func (b *Balancer) isStopping() bool {

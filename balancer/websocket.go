@@ -54,6 +54,7 @@ type webSocket struct {
 	savedHandshake   string         // see saveHandshake
 	targetSession    string         // the clientId of the session to continue with; empty for a new session
 	session          string         // the clientId of the last handshake or connect in the current tunnel, if any
+	carried          carriedSession // unlike session, it follows a move, because the client may still be reading
 	reattach         *reattachState // nil until it first leaves a comet
 	state            socketState    // changed only by apply
 	hasSentMessage   bool           // a comet has got a whole message of the client
@@ -136,6 +137,7 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 	}
 	s.dialogue = dlg
 	s.owner = o
+	s.carried.comet = o.comet
 	s.handshakeAdvices = 0
 	s.session = ""
 	s.apply(socketAttached)
@@ -349,6 +351,8 @@ func (s *webSocket) noteConnect() {
 	}
 	s.hadSession = true
 	s.session = id
+	s.carried.clientID = id
+	s.carried.acknowledges = s.dialogue.Acknowledges()
 	s.noteSession()
 	s.owner.mayPoll.Store(false)
 	switch {

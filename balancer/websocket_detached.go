@@ -43,7 +43,9 @@ func (c *fastConn) serveDetached() {
 		case err != nil:
 			c.close()
 			return
-		case !c.closeAfterWrite:
+		case c.closeAfterWrite:
+			c.discardFrames(p[:n])
+		default:
 			c.handleFrames(p[:n])
 		}
 	}
@@ -56,6 +58,7 @@ func (c *fastConn) handleFrames(p []byte) {
 	c.sock.Spend(a.Work)
 	switch {
 	case a.Ended == wssession.ClientClosed:
+		s.carried = carriedSession{}
 		c.closeAfterWrite = true
 		c.writeFrames(a.Frames)
 	case a.Ended == wssession.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
@@ -65,6 +68,20 @@ func (c *fastConn) handleFrames(p []byte) {
 		s.reattach.waitingFrames = a.ForComet
 		c.sock.PushBack(p[a.Read:])
 		c.writeFrames(a.Frames)
+	}
+}
+
+// discardFrames drops what the client sends after the balancer's close frame, and looks for the client's own.
+func (c *fastConn) discardFrames(p []byte) {
+	s := c.detached
+	if !s.dialogue.Readable() {
+		return
+	}
+	sent := s.dialogue.FromClient(p, c.loop.events.Now(), false)
+	c.sock.Spend(sent.Work)
+	c.sock.PushBack(p[sent.Read:])
+	if s.dialogue.HasClientLeft() {
+		s.carried = carriedSession{}
 	}
 }
 
@@ -105,9 +122,18 @@ func (c *fastConn) closeDetached(code wsframe.Code, why string) {
 
 // handleDetachedTimeout is called when the client has been silent for too long, or is not reading.
 func (c *fastConn) handleDetachedTimeout() {
-	if c.closeAfterWrite || c.writeBlocked {
-		c.close()
-		return
+	switch {
+	case c.loop.b.awaitsDelivery(c.detached.carried):
+		c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
+	case c.closeAfterWrite || c.writeBlocked:
+		c.cutOff()
+	default:
+		c.closeDetached(wsframe.Restart, closedSilent)
 	}
-	c.closeDetached(wsframe.Restart, closedSilent)
+}
+
+// cutOff closes a WebSocket whose client may not have read everything.
+func (c *fastConn) cutOff() {
+	c.loop.b.endCutOffSession(c.detached.carried, c.detached.upgrade)
+	c.close()
 }

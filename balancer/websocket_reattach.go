@@ -103,6 +103,8 @@ func (s *webSocket) replyForLostComet() []byte {
 	replyTo := reply.LostUnanswered
 	if s.state == socketResuming {
 		replyTo = reply.ReconnectElsewhere
+	} else {
+		s.carried = carriedSession{}
 	}
 	frame, _ := s.dialogue.ReplyToPending(time.Now(), replyTo)
 	return frame

@@ -122,6 +122,7 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 		owner.socket = s
 	} else if rq.Kind == fleet.KindBayeux {
 		owner.next = nextUnread
+		owner.opaque = newOpaqueSocket(d.Comet)
 	}
 	owner.noteMovable(rq, d)
 	if rq.wait.socket != nil {
@@ -172,6 +173,7 @@ type tunnelOwner struct {
 	slot       *connSlot // the client connection's slot
 	endLoad    func()
 	socket     *webSocket       // nil if the WebSocket is not read
+	opaque     *opaqueSocket    // set instead of socket, on the Bayeux path
 	isDetached bool             // the WebSocket continues without the comet
 	absence    movewire.Absence // what the comet has said of the session in its close frame
 	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.

@@ -186,7 +186,8 @@ func (g *goroutineDriver) startCloseTimeout() {
 	}
 	time.AfterFunc(answerTime, func() {
 		g.withLock(func() {
-			g.overdue = g.overdue || g.late == nil || g.up.backlog != nil
+			isCloseUnsent := g.late == nil || g.up.backlog != nil
+			g.overdue = g.overdue || (isCloseUnsent && !g.waitsForDelivery())
 			g.handleCloseRequests()
 		})
 	})

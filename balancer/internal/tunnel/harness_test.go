@@ -102,4 +102,6 @@ func expectCloseFrame(t *testing.T, comet io.Reader, why CloseReason) {
 }
 
 func (o *owner) ReleaseOrder() string      { return o.releaseOrder }
+func (o *owner) AwaitsDelivery() bool      { return false }
+func (o *owner) OnCutOff()                 {}
 func (o *owner) OnCometClose([]byte, bool) {}

@@ -65,6 +65,8 @@ type relay struct {
 	cometHealthy              bool             // the reason for closing is one that leaves the comet healthy
 	detaching                 bool             // the client goes to the reattacher once its buffer is flushed
 	cannotDetach              bool             // the client will not continue without the comet
+	isClientGone              bool             // the client's connection has ended from its side
+	isCutOff                  bool             // the owner has been told that the client may lack messages
 	barrier                   barrierState
 	finished                  bool
 	partialControl            string        // the start of a control frame of the comet, until the frame is whole
@@ -205,9 +207,13 @@ func (r *relay) pump(d *stream) bool {
 func (r *relay) forward(d *stream, p []byte) bool {
 	switch {
 	case d == &r.up && r.late != nil:
+		r.clientFrames.Feed(p)
 		return r.finalSent || r.refuseLateMessages(p)
+	case d == &r.up && r.cometUnwritable:
+		r.clientFrames.Feed(p)
+		return true
 	case d == &r.up:
-		return r.cometUnwritable || r.forwardToComet(p)
+		return r.forwardToComet(p)
 	case r.finalSent && r.mustDenyDelivery(!r.cometFrames.Closed()):
 		r.driver.close(cometSide, true)
 		r.closeComet()

@@ -97,6 +97,7 @@ func (r *relay) completeGracefulClose() { r.reason.CompareAndSwap(uint32(None), 
 func (r *relay) handleEOF(d *stream) bool {
 	switch {
 	case d == &r.up:
+		r.isClientGone = true
 		return r.halfCloseComet()
 	case r.finalSent:
 		return r.closeIfBothEnded()
@@ -147,7 +148,11 @@ func (r *relay) endClientStream() bool {
 	if !r.readLateMessages() {
 		return true
 	}
-	r.finalSent, r.cometHealthy = true, r.closeReason().isCometHealthy()
+	r.finalSent = true
+	r.cometHealthy = r.closeReason().isCometHealthy()
+	if mayCometSendMore := r.cometHealthy && !r.down.atEOF && !r.cometFrames.Closed(); mayCometSendMore {
+		r.reportCutOff()
+	}
 	if !r.write(&r.down, r.finalFrames(&r.cometFrames, r.late)) {
 		return false
 	}
@@ -192,6 +197,7 @@ func (r *relay) closeIfBothEnded() bool {
 // handleWriteError is called when a write fails because the destination of d is gone.
 func (r *relay) handleWriteError(d *stream) bool {
 	if d == &r.down {
+		r.isClientGone = true
 		r.closeBoth()
 		return false
 	}
@@ -206,6 +212,7 @@ func (r *relay) closeBoth() {
 		return
 	}
 	r.finished = true
+	r.giveUpOnClient()
 	r.dropHeld()
 	r.driver.close(clientSide, false)
 	r.driver.close(cometSide, r.mustDenyDelivery(r.down.backlog != nil))
@@ -233,7 +240,10 @@ func (r *relay) handleTimeout(d *stream) bool {
 		return r.checkProgress(d, toClient)
 	}
 	switch {
+	case toClient && r.finalSent && r.waitsForDelivery():
+		r.setLingerTimeout(clientSide)
 	case toClient && r.finalSent && !r.up.atEOF: // after the client's EOF, the comet's time is running already
+		r.giveUpOnClient()
 		r.up.atEOF = true
 		if !r.cometHealthy || r.up.backlog != nil {
 			r.closeBoth()
@@ -246,6 +256,8 @@ func (r *relay) handleTimeout(d *stream) bool {
 			return r.closeIfBothEnded()
 		}
 		return r.endClientStream()
+	case !toClient && r.closing && r.waitsForDelivery():
+		r.driver.setTimeout(cometSide, answerTime)
 	case !toClient && r.closing && !r.finalSent:
 		r.overdue = true
 		return r.openBarrier() && r.applyPendingClose()
@@ -256,6 +268,9 @@ func (r *relay) handleTimeout(d *stream) bool {
 // checkProgress is called periodically while a side does not accept the bytes buffered for it.
 func (r *relay) checkProgress(d *stream, toClient bool) bool {
 	switch waited := r.driver.now().Sub(d.backlog.lastProgress); {
+	case toClient && r.closeReason() != None && r.waitsForDelivery():
+		r.setLingerTimeout(clientSide)
+		return true
 	case toClient && r.closeReason() != None: // the deadline that passed was Linger
 		r.closeBoth()
 		return false

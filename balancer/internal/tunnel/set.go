@@ -58,7 +58,7 @@ const closeGrace = 2 * answerTime
 
 // CloseGradually closes all tunnels gracefully, spread evenly over nine tenths of window, including tunnels
 // added meanwhile. A tunnel is not asked to close until it has been open for age. Tunnels still open
-// after window + age + closeGrace are shut.
+// after window + age + closeGrace are shut, except in a stop, where slow clients have until ctx ends.
 //
 // CloseGradually waits for the tunnels to end. If ctx ends first, it leaves the remaining ones alone.
 // Spreading the closes keeps the reconnect rate bearable: about the number of tunnels divided by
@@ -81,7 +81,7 @@ func (s *Set) CloseGradually(ctx context.Context, why CloseReason, window, age t
 		if s.Len() == 0 {
 			return
 		}
-		if !now.Before(end) {
+		if why != Stopping && !now.Before(end) {
 			s.CloseAll(why)
 			return
 		}

@@ -101,7 +101,7 @@ func TestCloseGraduallyLatecomersAndFrames(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			late = fill(s, 1)[0]
 		})
-		s.CloseGradually(t.Context(), Stopping, window, 0)
+		s.CloseGradually(t.Context(), Draining, window, 0)
 		wg.Wait()
 		if took := time.Since(began); took != window+closeGrace {
 			t.Errorf("took %v", took)
@@ -109,7 +109,7 @@ func TestCloseGraduallyLatecomersAndFrames(t *testing.T) {
 		if late.askAt.IsZero() || late.askAt.Sub(began) > window*9/10+closeStep {
 			t.Errorf("the latecomer was asked at %v", late.askAt)
 		}
-		if c := all[7]; c.askAt.IsZero() || c.shutAt.Sub(began) != window+closeGrace || c.why != Stopping {
+		if c := all[7]; c.askAt.IsZero() || c.shutAt.Sub(began) != window+closeGrace || c.why != Draining {
 			t.Errorf("within a frame: asked at %v, shut at %v by %v", c.askAt, c.shutAt, c.why)
 		}
 		if s.Len() != 0 {

@@ -62,6 +62,11 @@ type Owner interface {
 	// OnCometClose is called with the reason in the comet's close frame. isAtBarrier says that the comet has been sent
 	// the answer to its barrier, and nothing since.
 	OnCometClose(reason []byte, isAtBarrier bool)
+	// AwaitsDelivery reports whether a close waits beyond its usual time limits, for the comet's last message and for the
+	// client to close too. It is asked again whenever such a limit passes.
+	AwaitsDelivery() bool
+	// OnCutOff is called when the tunnel gives up although the client may lack messages of the comet.
+	OnCutOff()
 	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
 	OnPanic(p *panicguard.Panic)
 	// OnEnd is called once, when both directions have ended. why is the reason the tunnel was shut, or
@@ -91,7 +96,7 @@ func (t *Tunnel) closeReason() CloseReason { return CloseReason(t.reason.Load())
 // after that. The comet's frames are forwarded until its own close frame arrives, which the client gets
 // with the code for why. If the comet does not answer within answerTime, the tunnel ends between two of
 // the comet's frames, as soon as nothing is left to forward. Messages that the client sends meanwhile
-// are refused (see lateMessages).
+// are refused (see lateMessages). No time limit applies while [Owner.AwaitsDelivery] is true.
 //
 // If the owner has a ReleaseOrder, a draining comet gets that in a ping instead, and closes the WebSocket itself. It must see
 // all that the client sends until then.

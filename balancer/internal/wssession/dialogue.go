@@ -62,6 +62,7 @@ type Dialogue struct {
 	connects        bool    // the client has sent a /meta/connect
 	connectReplied  bool    // the comet has replied to one since the last handshake
 	acks            bool    // it uses the ack extension
+	counts          bool    // it acknowledges messages by count
 	delivered       bool    // since its last connect, the comet has sent something that may be a delivery
 	clientLeft      bool    // the client has said goodbye
 	accepted        bool    // the last reply to a handshake or connect that was seen is successful
@@ -189,6 +190,7 @@ func (d *Dialogue) noteRequest(o *scanner.Outline, now time.Time) {
 		d.connects, d.acks = false, bytes.Contains(o.Ext, ackField)
 	case bayeux.MetaConnect:
 		d.session = string(o.ClientID)
+		d.counts = bytes.Contains(o.Ext, countField)
 		d.connects, d.acks, d.delivered = true, bytes.Contains(o.Ext, ackField), false
 		if len(o.ID) <= maxID {
 			d.connectID = string(o.ID)
