@@ -12,7 +12,7 @@ import (
 // tlsPollCloseRate is how many polls over TLS may close their connections before the stop, for each second and CPU.
 // If there is no other balancer, their clients come back here. One broadcast would then cost a TLS handshake for each
 // client, and the last clients would wait for longer than their sessions last.
-const tlsPollCloseRate = 200
+const tlsPollCloseRate = 50
 
 // stopNotice exists from [Balancer.AnnounceStop] on.
 type stopNotice struct {
