@@ -237,7 +237,11 @@ func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *
 	case replyDismissed:
 		return b.forceDismissal(rq, c)
 	case replyReconnect:
-		return &outcome{why: ReasonStopping, reply: reply.Reconnect, originalMessages: rq.originalPollMessages()}
+		why := ReasonDrained
+		if b.isStopping() {
+			why = ReasonStopping
+		}
+		return &outcome{why: why, reply: reply.Reconnect, originalMessages: rq.originalPollMessages()}
 	default:
 		return &outcome{why: unknownOutcomeReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorCometLost), retryable: rq.idempotency == idempotent}
 	}

@@ -22,6 +22,8 @@ const (
 	maxSearches = 3
 	// maxCometsAsked is how many comets may decline a session before its old comet is told to take it back.
 	maxCometsAsked = 3
+	// refusalDelay is how long the refusal of a subscribe waits for the comets to end its session.
+	refusalDelay = 250 * time.Millisecond
 	// searchPause is the pause before an order is repeated.
 	searchPause = 100 * time.Millisecond
 )
@@ -59,7 +61,7 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 		return b.noteWhereabouts(rq, s.trail, result.Comet)
 	}
 	if mayLiveOn := result.Later || result.Failed.IsInDoubt(); mayLiveOn && rq.subscribes {
-		b.endSessionAtComets(rq.ClientID, append(s.silent, s.trail.at)...)
+		b.endSessionAtComets(rq.ClientID, refusalDelay, append(s.silent, s.trail.at)...)
 	}
 	if result.Later {
 		hasTimeLeft := time.Until(rq.searchEnds) > movewire.SearchTime/2
@@ -210,10 +212,9 @@ func (s *search) ask(c *fleet.Comet, verb movewire.Verb) (result movewire.Result
 	return result, isSilent
 }
 
-// endSessionAtComets ends a session whose subscribe is refused, in case its client goes on through another balancer. A comet passes
-// the order on, but its links may be the cause of the refusal. So a few get it, beside the suspects, which may be nil.
-func (b *Balancer) endSessionAtComets(clientID string, suspects ...*fleet.Comet) {
-	const timeout = 250 * time.Millisecond // The order takes effect without its response.
+// endSessionAtComets ends a session wherever it is, so that its client cannot go on through another balancer. A comet passes
+// the order on, but it may be stopping or lack a link. So a few get it, beside the suspects, which may be nil.
+func (b *Balancer) endSessionAtComets(clientID string, timeout time.Duration, suspects ...*fleet.Comet) {
 	comets := append(slices.Clip(suspects), b.fleet.Owner(clientID))
 	for range maxCometsAsked {
 		comets = append(comets, b.fleet.PlaceMovedSession(&fleet.RoutingKeys{}, comets))

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +18,6 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/endpoint"
-	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // A stopping balancer leaves no silent gap in a session. It waits until each WebSocket's client has answered the close, which
@@ -96,7 +94,7 @@ func (b *Balancer) endCutOffSession(s carriedSession, upgrade string) {
 	go func() {
 		defer b.deliveries.settled.Add(1)
 		if b.fleet.MoveKey(s.comet) != "" {
-			b.orderEnd(s)
+			b.endSessionAtComets(s.clientID, endingTimeout, s.comet.Current())
 		} else if err := b.disconnectOverSocket(s, upgrade); err != nil {
 			b.log.Warn("could not end the session of a slow client; it may miss messages", zap.String("comet", s.comet.Name), zap.Error(err))
 		}
@@ -111,22 +109,6 @@ func (b *Balancer) awaitSessionEndings() {
 	if n := b.deliveries.cutOff.Load(); n > 0 {
 		b.log.Warn("some WebSocket clients did not read everything within stop-time; they have to handshake", zap.Int64("sessions", n))
 	}
-}
-
-// orderEnd ends a session wherever it has moved. Several comets get the order, because some may be stopping too.
-func (b *Balancer) orderEnd(s carriedSession) {
-	asked := []*fleet.Comet{s.comet.Current()}
-	for _, c := range b.fleet.Snapshot().Comets {
-		canPassOn := c.GetsSessions() && b.fleet.MoveKey(c) != ""
-		if canPassOn && c != asked[0] && len(asked) < maxCometsAsked {
-			asked = append(asked, c)
-		}
-	}
-	var orders sync.WaitGroup
-	for _, c := range asked {
-		orders.Go(func() { b.drains.sendOrder(c, order{verb: movewire.End, clientID: s.clientID, timeout: endingTimeout}) })
-	}
-	orders.Wait()
 }
 
 // disconnectOverSocket ends a session at any Bayeux server. It uses a new WebSocket, as the client would for continuing the

@@ -36,6 +36,7 @@ type arrival struct {
 	result movewire.Result // set before done is closed
 
 	asked   map[string]*session      // the comets that were sent the claim
+	linked  map[string]uint64        // the links at that time; an answer over a later one may have been dropped
 	answers map[string]*move.Message // by comet; guarded by mu
 }
 
@@ -158,6 +159,7 @@ func (m *mover) awaitTurnToSearch(comets int) bool {
 // askAll sends a claim, and waits until the comet that has the session has answered, or else all that can.
 func (a *arrival) askAll(ctx context.Context, peers map[string]*session, claim *move.Message) {
 	a.asked = peers
+	a.linked, _ = a.mover.cluster.Links()
 	for _, peer := range peers {
 		a.mover.send(peer, claim)
 	}
@@ -201,7 +203,11 @@ func (a *arrival) haveAllLinkedAnswered() bool {
 	links, _ := a.mover.cluster.Links()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(links, func(id string, _ uint64) bool { return a.asked[id] == nil || a.answers[id] != nil })
+	maps.DeleteFunc(links, func(id string, number uint64) bool {
+		earlier, wasLinked := a.linked[id]
+		canAnswer := a.asked[id] != nil && wasLinked && earlier == number
+		return !canAnswer || a.answers[id] != nil
+	})
 	return len(links) == 0
 }
 
@@ -222,7 +228,7 @@ func (a *arrival) resultOfSearch() movewire.Result {
 		if a.answers[id] == nil {
 			_, isLinked := links[id]
 			mayBePaused := isLinked && a.asked[id] != nil
-			isLinkPending := a.asked[id] == nil && time.Since(a.mover.started) < moveTimeout
+			isLinkPending := (a.asked[id] == nil || !isLinked) && time.Since(a.mover.started) < moveTimeout
 			result.Later = result.Later || mayBePaused || isLinkPending // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // This file has the rule of "Starting" in the package overview.
@@ -15,11 +17,13 @@ import (
 const (
 	// maxStartTime is how long a comet waits for peers that keep making progress.
 	maxStartTime = time.Minute
+	// busyPeerFactor multiplies the patience with a peer that has begun to link, and still responds in the gossip.
+	busyPeerFactor = 5
 	// maxMissing bounds the comets that are named in a log line.
 	maxMissing = 10
 )
 
-var errStarting = errors.New("starting: waiting for the other comets to subscribe to their channels")
+var errStarting = errors.New(endpoint.Starting)
 
 // startup is the state of a cloud until it is ready. The cloud's mu guards the fields, and is held to close the channels.
 type startup struct {
@@ -110,8 +114,8 @@ func (c *Cloud) checkReady() (again <-chan time.Time) {
 	if c.isReady() {
 		return nil
 	}
-	missing, lastProgress := c.unfinishedJoins()
-	left := time.Until(lastProgress.Add(c.cfg.ConfirmTimeout))
+	missing, giveUpAt := c.unfinishedJoins()
+	left := time.Until(giveUpAt)
 	if !c.startup.knowsComets {
 		// The view gets as long as it needs while that delays nobody.
 		waitingSince := cmp.Or(c.startup.firstWaitAt, time.Now())
@@ -132,9 +136,9 @@ func (c *Cloud) checkReady() (again <-chan time.Time) {
 	return nil
 }
 
-// unfinishedJoins returns the URLs of the comets that are on their way to a two-way link, and when the last of them made
-// progress. The lock is held.
-func (c *Cloud) unfinishedJoins() (urls []string, lastProgress time.Time) {
+// unfinishedJoins returns the URLs of the comets that are on their way to a two-way link, and how long to wait for
+// their next progress. The lock is held.
+func (c *Cloud) unfinishedJoins() (urls []string, giveUpAt time.Time) {
 	for u, l := range c.links {
 		p := c.peers[cmp.Or(l.peerID, l.formerID)]
 		isSubscribing := p != nil && p.hasBegunJoin && !p.joined // It goes on even if our link to it breaks.
@@ -142,12 +146,16 @@ func (c *Cloud) unfinishedJoins() (urls []string, lastProgress time.Time) {
 			continue
 		}
 		urls = append(urls, u)
-		if l.progressAt.After(lastProgress) {
-			lastProgress = l.progressAt
+		patience := c.cfg.ConfirmTimeout
+		if isOnlyBusy := p != nil && l.gossip == gossipUp; isOnlyBusy { // The gossip gives up on a frozen comet in about a second.
+			patience *= busyPeerFactor
+		}
+		if at := l.progressAt.Add(patience); at.After(giveUpAt) {
+			giveUpAt = at
 		}
 	}
 	slices.Sort(urls)
-	return urls, lastProgress
+	return urls, giveUpAt
 }
 
 // isLinkStarting reports whether a link is on its way to being joined in both directions.

@@ -102,6 +102,9 @@ func (f *Fleet) judgeCheck(c *Comet, r *checkReport) {
 		f.rejectStranger(c, r)
 		return
 	}
+	if c.cond.Base == lifecycle.Unknown && c.Gossips && healthcheck.SaysStarting(r.err) {
+		return // It must not count as down, because another balancer may see it ready first, and give it sessions.
+	}
 	c.noteTag(r.tag)
 	s := f.cfg.Settings()
 	// A response to a check that began before the comet was in doubt does not lift the doubt.

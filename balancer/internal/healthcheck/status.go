@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // maxExplanation is the longest explanation that is taken from an answer, in bytes.
@@ -58,4 +60,9 @@ func readExplanation(text string) string {
 		return ""
 	}
 	return line
+}
+
+// SaysStarting reports whether a check has failed because a comet is not ready yet.
+func SaysStarting(err error) bool {
+	return err != nil && strings.HasSuffix(err.Error(), endpoint.Starting)
 }

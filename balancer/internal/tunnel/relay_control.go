@@ -74,6 +74,9 @@ func (r *relay) handleCometClose(p, payload []byte) bool {
 		return !r.finished
 	}
 	r.cometFrames.Feed(p)
+	if wsframe.CodeOf(payload) == wsframe.Restart && r.owner.AwaitsDelivery() {
+		p = wsframe.CloseFrame(wsframe.GoingAway) // The WebSocket closes because the balancer stops.
+	}
 	if !r.write(&r.down, p) || !r.openBarrier() {
 		return false
 	}

@@ -77,6 +77,11 @@ func TestStartingCometDeclinesUntilItsPeerHasSubscribed(t *testing.T) {
 				c.Errorf("%s responds to %s with %s, want %s", r.to.Name(), r.body, got, r.want)
 			}
 		}
+		for _, status := range b.Comets() {
+			if status.Name == k.Name() && fmt.Sprint(status.State) != "unknown" {
+				c.Errorf("the balancer takes the starting comet for %v, want unknown", status.State)
+			}
+		}
 		isGossiped := slices.ContainsFunc(old.Members.View().Nodes, func(n cluster.Node) bool { return n.Standing == cluster.Starting })
 		if err := k.Node().Ready(); err == nil || !isGossiped {
 			c.Errorf("readiness is %v and the gossip tells of a start: %v; want an error and true", err, isGossiped)

@@ -48,3 +48,6 @@ const (
 // the client for a program on its own machine. Only its presence counts. Via would do the same, but it changes how
 // other servers compress their responses.
 const ProxiedHeader = "Halley-Proxied"
+
+// Starting is the text with which a comet fails health checks until it is ready.
+const Starting = "starting: waiting for the other comets to subscribe to their channels"
