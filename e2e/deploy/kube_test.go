@@ -24,8 +24,9 @@ const releasedChart = "../../testdata/released/chart.tgz"
 
 // controlPlane is how commands reach a cluster.
 type controlPlane struct {
-	home  string   // a directory with the kubeconfig
-	enter []string // the command that runs another one in the cluster's network, if it has its own
+	home    string   // a directory with the kubeconfig
+	enter   []string // the command that runs another one in the cluster's network, if it has its own
+	network string   // the path of that network's namespace
 }
 
 // startControlPlane runs etcd, the API server and the controllers that make pods, all on loopback. There are no nodes, so

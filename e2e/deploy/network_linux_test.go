@@ -62,7 +62,15 @@ func (n *network) addHost() (namespace, ip string) {
 }
 
 // onNode calls f, whose sockets then belong to the node's namespace.
-func (n *network) onNode(f func() error) error {
+func (n *network) onNode(f func() error) error { return n.nodePath().enter(f) }
+
+func (n *network) nodePath() namespacePath { return namespacePath("/run/netns/" + n.node) }
+
+// namespacePath is the file of a network namespace.
+type namespacePath string
+
+// enter calls f, whose sockets then belong to the namespace.
+func (p namespacePath) enter(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
@@ -70,7 +78,7 @@ func (n *network) onNode(f func() error) error {
 		return err
 	}
 	defer home.Close()
-	node, err := os.Open("/run/netns/" + n.node)
+	node, err := os.Open(string(p))
 	if err != nil {
 		return err
 	}
@@ -86,8 +94,12 @@ func (n *network) onNode(f func() error) error {
 	return f()
 }
 
-func (n *network) dial(ctx context.Context, _, addr string) (conn net.Conn, err error) {
-	err = n.onNode(func() error {
+func (n *network) dial(ctx context.Context, kind, addr string) (net.Conn, error) {
+	return n.nodePath().dial(ctx, kind, addr)
+}
+
+func (p namespacePath) dial(ctx context.Context, _, addr string) (conn net.Conn, err error) {
+	err = p.enter(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", addr)
 		return err
 	})

@@ -47,7 +47,8 @@ func startNode(t *testing.T) controlPlane {
 		}
 		return nil
 	})
-	return controlPlane{home: home, enter: []string{"nsenter", "--target", fmt.Sprint(node.PID()), "--net"}}
+	network := fmt.Sprintf("/proc/%d/ns/net", node.PID())
+	return controlPlane{home: home, enter: []string{"nsenter", "--net=" + network}, network: network}
 }
 
 // writeImages writes an archive as docker save does, with Halley's image and the one for the sandboxes of pods.

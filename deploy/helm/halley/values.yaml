@@ -37,7 +37,7 @@ balancer:
   # How long it serves on after SIGTERM, until the Service and whatever is in front of it have let go of it.
   stopDelaySeconds: 5
   # How long it then takes to close its connections.
-  stopSeconds: 5
+  stopSeconds: 10
   # container and pod take any further fields of the container and of the pod's spec, such as volumeMounts and volumes.
   container:
     resources:
