@@ -34,7 +34,6 @@ func (b *Balancer) endSessionIfSubscribeRefused(rq *request, o *outcome) *outcom
 // HTTP, a subscribe among them ends that session.
 func (b *Balancer) refuseOnSocket(messages []bayeux.Message, replyTo reply.Func) []byte {
 	if f := scanner.FactsOf(messages); reply.HasChannel(messages, bayeux.MetaSubscribe) && !f.Handshake && f.ClientID != "" {
-		b.endSessionAtComets(f.ClientID, refusalDelay)
 		replyTo = b.endSession(f.ClientID, messages, replyTo)
 	}
 	return reply.ToAll(messages, replyTo)

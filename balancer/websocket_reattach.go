@@ -240,7 +240,15 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo reply.Func) {
 	s.reattach.origin, s.reattach.returning = nil, false
 	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
-		return s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte { return b.refuseOnSocket(messages, replyTo) })
+		refusesSubscribe := false
+		answers := s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte {
+			refusesSubscribe = refusesSubscribe || reply.HasChannel(messages, bayeux.MetaSubscribe)
+			return b.refuseOnSocket(messages, replyTo)
+		})
+		if refusesSubscribe && s.targetSession != "" {
+			b.endSessionAtComets(s.targetSession, refusalDelay)
+		}
+		return answers
 	})
 }
 

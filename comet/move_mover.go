@@ -265,7 +265,7 @@ func (m *mover) endEverywhere(id string, why movewire.Reason) {
 
 // endUnknownSession is endEverywhere for a clientId that may be invented.
 func (m *mover) endUnknownSession(id string) {
-	if m.endings.AllowN(time.Now(), len(m.peers())) {
+	if isReal := m.srv.Session(id) != nil; isReal || m.endings.AllowN(time.Now(), len(m.peers())) {
 		m.endEverywhere(id, movewire.Subscription)
 	}
 }
@@ -278,7 +278,9 @@ func (m *mover) endByRequest(session *session, departure *sessionMove, a *arriva
 	if departure != nil {
 		departure.fail(why)
 	}
-	if session != nil {
+	// With both strict settings, knowing a clientId gives no power over its session.
+	isClientIDEnough := m.srv.cfg.TrustClientSession || !m.srv.cfg.RequireHandshakePerConnection
+	if session != nil && isClientIDEnough {
 		m.srv.endUnmovedSession(session)
 	}
 }

@@ -96,7 +96,8 @@ func (f *Fleet) applyLastResort() {
 	for _, c := range f.comets {
 		a := c.assessment()
 		mayYetPass := a.failsChecks && c.GetsSessions() && !c.awaitsWitness() && !c.recovering
-		if c.Is(lifecycle.Unknown) || mayYetPass || (a.letsUsersIn && !a.failsChecks) {
+		isUnchecked := c.Is(lifecycle.Unknown) && c.health.Endpoint != healthcheck.Unavailable // Otherwise it is starting.
+		if isUnchecked || mayYetPass || (a.letsUsersIn && !a.failsChecks) {
 			return
 		}
 		if a.failsChecks || a.isAvoided {
