@@ -70,8 +70,9 @@
 //     that the plan names (rebalance.go).
 //   - If a client or its comet stops reading, the WebSocket is closed after Limits.WriteTimeout. If it was the comet,
 //     the code is 1012.
-//   - When the balancer stops, it closes WebSockets with 1001, spread over Config.StopTime and without losing messages.
-//     What their clients send meanwhile gets 503::no_comet (reply.RefuseLate). Held polls are answered within half a
+//   - When the balancer stops, it closes WebSockets with 1001, spread over Config.StopTime. If a client is still behind
+//     in reading then, its session ends, unless it has acknowledgements (shutdown_delivery.go).
+//     What clients send during the close gets 503::no_comet (reply.RefuseLate). Held polls are answered within half a
 //     second, successfully and with the waiting messages, and their sessions live on (shutdown.go).
 //   - If the comet is at a limit, a request waits up to Limits.QueueTime and then gets 503::no_comet. A handshake goes
 //     to another comet instead.

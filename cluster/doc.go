@@ -18,7 +18,8 @@
 //
 //   - With the default timings, a node that stops answering is Failed in the views of the others after about a second.
 //     A node that leaves gracefully first announces the state Leaving, then says goodbye. The others see it as Left at
-//     once, or as Failed if both messages were lost. Before it says goodbye, a node waits up to a quarter of
+//     once, or as Failed if both messages were lost. A comet that moves sessions is Failed even if only its goodbye is
+//     missing, because it may just be paused. Before it says goodbye, a node waits up to a quarter of
 //     [Config.LeaveTimeout] for state exchanges in progress, so that nodes that are just joining get the goodbye too.
 //   - Nodes never stop looking for lost ones. memberlist forgets a node once it has given up on it. So every node keeps
 //     dialling the members that it lost and the addresses in its join list, whose names it resolves each time. This
