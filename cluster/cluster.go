@@ -134,6 +134,7 @@ func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 	u.flush()
 	others := c.View().liveAddrs()
 	delete(others, g.advertisedAddr())
+	u.inbox.put(event{member: c.local.node.memberName(), goodbye: true}) // Its own view must not show a failure either.
 	g.sendGoodbyes(c.local.node.memberName(), slices.Collect(maps.Keys(others)))
 	// Announce again and wait, because the leave message replaces any update not yet sent.
 	g.broadcastMeta(time.Until(deadline))

@@ -214,7 +214,7 @@ type Config struct {
 	ReadTimeout time.Duration
 	IdleTimeout time.Duration
 
-	// DrainRate [drain-rate] is the minimum number of sessions per second to send away during
+	// DrainRate [drain-rate] is the usual number of sessions per second to send away during
 	// [Server.Drain]. Default 1000.
 	DrainRate int
 

@@ -48,7 +48,8 @@ const (
 // before it was drained are still accepted, and Drain waits for the store to keep those on durable channels.
 // A session first gets the results of its remote calls. If it keeps calling for 2 s, further calls are refused.
 //
-// The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so they still get
+// The rate is [Config.DrainRate], or higher if ctx's deadline requires it, but moves also wait for earlier ones to end.
+// Other comets stay linked, so they still get
 // what the remaining clients publish. After Drain, call [Server.Leave], stop the cloud if there is one, and then end
 // the context of Serve or Run.
 func (s *Server) Drain(ctx context.Context) (left int) {

@@ -131,7 +131,7 @@ func declareTransports(s *cli.Settings, c *comet.Config) {
 	s.Bool(&c.RequireHandshakePerConnection, "ws-require-handshake-per-connection", "Reject a clientId on any WebSocket other than the one of its handshake.")
 	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait, as the last step of a shutdown, for clients to read what "+
 		"is queued for them. This time counts towards --drain-timeout.")
-	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "Minimum number of sessions per second to move away when the comet stops.")
+	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "How many sessions per second to move away when the comet stops, or more if time is short. Slow moves lower it.")
 }
 
 // url returns the comet's own URL as configured, or "" if it is derived from the address.
