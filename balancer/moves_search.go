@@ -101,6 +101,9 @@ func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
 		if !result.Later || result.Failed == movewire.Overload {
 			return result
 		}
+		if s.isReleased() && s.trail.at.Is(Down) {
+			return movewire.Result{Failed: movewire.Link} // The new comet would wait for it in vain.
+		}
 		first = s.cometWithTag(result.Comet)
 		if result.Released {
 			s.leavePlace(concurrency.Unknown)

@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -97,6 +98,10 @@ func (a *arrival) adopt(old *session) movewire.Reason {
 // prepare returns when all comets send this one the session's messages.
 func (a *arrival) prepare(ctx context.Context, x *exchange, offer *move.Offer) movewire.Reason {
 	m, s := a.mover, a.mover.srv
+	linksBefore, comets, why := m.awaitSteadyLinks(ctx, a.sessionMove)
+	if why != "" || !slices.Equal(comets, offer.Comets) {
+		return cmp.Or(why, movewire.Link)
+	}
 	forwarded, why := a.awaitSubscriptions(ctx, x, offer)
 	if why != "" {
 		return why
@@ -112,11 +117,11 @@ func (a *arrival) prepare(ctx context.Context, x *exchange, offer *move.Offer) m
 	if why := m.await(ctx, a.sessionMove, canCut); why != "" {
 		return why
 	}
-	links, comets, why := m.awaitSteadyLinks(ctx, a.sessionMove, forwarded...)
+	links, _, why := m.awaitSteadyLinks(ctx, a.sessionMove, forwarded...)
 	switch {
 	case why != "":
 		return why
-	case !slices.Equal(comets, offer.Comets):
+	case !maps.Equal(links, linksBefore):
 		return movewire.Link
 	case x.session.hasOutgoingExtension():
 		return movewire.Unsupported

@@ -89,10 +89,16 @@ func (s *Seti) announceNow(ctx context.Context) bool {
 	r := s.askPeers(question{ask: askPing})
 	s.mu.Unlock()
 	s.awaitAnswers(ctx, r)
+	hasLink := map[string]bool{} // A comet that has crashed loses its link long before its session here expires.
+	if s.cloud != nil {
+		for _, link := range s.cloud.Peers() {
+			hasLink[link.URL] = true
+		}
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for url := range s.peers { // also those that were not awaited, because their link is broken
-		if r.answers[url] == nil {
+		if hasLink[url] && r.answers[url] == nil {
 			return false
 		}
 	}
