@@ -30,9 +30,6 @@ const (
 
 // Admit implements tunnel.Owner.
 func (o *tunnelOwner) Admit(t *tunnel.Tunnel, p []byte) tunnel.Wait {
-	if o.opaque != nil {
-		o.opaque.noteClientBytes(p)
-	}
 	next := o.next
 	o.next = nextOther
 	if next == nextOther || (next == nextUnread && !o.countsAsHandshake(p)) {

@@ -66,7 +66,7 @@ func (b *Balancer) shutDown(within time.Duration) {
 
 // closeRemainingClients ends what is left when the stop time is over.
 func (b *Balancer) closeRemainingClients() {
-	moving := b.clients.movingSessions()
+	moving := b.clients.movingSessionsWithUndelivered()
 	b.handshaking.closeAll()
 	b.clients.closeMatching(hasNoTunnel) // the tunnels may still be writing their close frames
 	b.fast.closeAll()
@@ -77,7 +77,7 @@ func (b *Balancer) closeRemainingClients() {
 	b.deliveries.isTimeUp.Store(true)
 	b.tunnels.CloseAll(tunnel.Stopping)
 	for _, s := range moving {
-		b.endCutOffSession(s.carriedSession, s.upgrade)
+		b.endCutOffSession(s.carriedSession)
 	}
 	for began := time.Now(); b.hasClients() && time.Since(began) < cleanupTimeout; {
 		time.Sleep(clientsTick)

@@ -1,28 +1,22 @@
 package balancer
 
 import (
-	"bufio"
-	"fmt"
-	"io"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/headers"
-	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/net/wsframe"
-	"github.com/halleycomet/halley/internal/web/endpoint"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
-// A stopping balancer leaves no silent gap in a session. It waits until each WebSocket's client has answered the close, which
-// proves that the client has read everything. When the stop time is over, it ends the sessions of the other clients, unless
-// they use acknowledgements. Those clients then handshake, and so know that they may have missed messages.
+// A stopping balancer waits for the WebSocket clients that may still be reading. If a WebSocket ends with messages
+// undelivered, the balancer has the comets end its session, unless that uses acknowledgements. The client then handshakes,
+// even if it has reconnected first, and so knows that it may have missed messages.
+//
+// Other servers offer only /meta/disconnect, which is not safe. Nothing keeps the client from reconnecting first, and
+// CometD's server then does not advise it to handshake.
 
 // endingTimeout limits the time for ending the session of a client that was cut off.
 const endingTimeout = time.Second
@@ -32,6 +26,7 @@ type lastDeliveries struct {
 	isTimeUp atomic.Bool
 	cutOff   atomic.Int64 // This counts the sessions that are to be ended.
 	settled  atomic.Int64 // This counts those of them for which nothing is left to do.
+	unended  atomic.Int64 // This counts the sessions that lack messages, and whose servers take no order to end them.
 }
 
 // carriedSession is the session of the last connect on a WebSocket. The zero value means that there is none.
@@ -41,18 +36,29 @@ type carriedSession struct {
 	acknowledges bool
 }
 
+// forgetIfRefused is called with the error of a reply to a connect, which is usually empty. A failure of the server
+// does not show that the session is gone, or that it belongs to another client.
+func (s *carriedSession) forgetIfRefused(connectError string) {
+	if connectError != "" && !reply.IsServerError(connectError) {
+		s.clientID = ""
+	}
+}
+
 // movingSession is the session of a WebSocket that is in the handler, on its way to the next comet.
 type movingSession struct {
 	carriedSession
 	upgrade string
 }
 
-// movingSessions returns the sessions of the WebSockets whose repeated upgrades have not led to a tunnel yet.
-func (s *connSet) movingSessions() (all []*movingSession) {
+// movingSessionsWithUndelivered returns the sessions of the WebSockets whose repeated upgrades have not led to a tunnel yet,
+// and for which the kernel still has data.
+func (s *connSet) movingSessionsWithUndelivered() (all []*movingSession) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for conn := range s.set {
-		if c := clientConnOf(conn); c != nil && hasNoTunnel(c) && c.movingSession.Load() != nil {
+		c := clientConnOf(conn)
+		isMoving := c != nil && hasNoTunnel(c) && c.movingSession.Load() != nil
+		if isMoving && tcpinfo.UnacknowledgedOn(c) > 0 {
 			all = append(all, c.movingSession.Load())
 		}
 	}
@@ -64,40 +70,39 @@ func (b *Balancer) awaitsDelivery(s carriedSession) bool {
 	return s.clientID != "" && b.isStopping() && !b.deliveries.isTimeUp.Load()
 }
 
-// carriedSession returns the session that the tunnel carries, and the head of the upgrade if that was kept.
-func (o *tunnelOwner) carriedSession() (s carriedSession, upgrade string) {
+// carriedSession returns the session that the tunnel carries.
+func (o *tunnelOwner) carriedSession() carriedSession {
 	switch {
 	case o.isDetached:
 	case o.socket != nil:
-		return o.socket.carried, o.socket.upgrade
+		return o.socket.carried
 	case o.opaque != nil:
-		return o.opaque.carried, ""
+		return o.opaque.carried
 	}
-	return carriedSession{}, ""
+	return carriedSession{}
 }
 
 // AwaitsDelivery implements tunnel.Owner.
 func (o *tunnelOwner) AwaitsDelivery() bool {
-	s, _ := o.carriedSession()
-	return o.b.awaitsDelivery(s)
+	return o.b.awaitsDelivery(o.carriedSession())
 }
 
 // OnCutOff implements tunnel.Owner.
 func (o *tunnelOwner) OnCutOff() { o.b.endCutOffSession(o.carriedSession()) }
 
 // endCutOffSession ends a session that would otherwise continue with a gap because of the stop. It does not block.
-func (b *Balancer) endCutOffSession(s carriedSession, upgrade string) {
+func (b *Balancer) endCutOffSession(s carriedSession) {
 	if s.clientID == "" || s.acknowledges || !b.isStopping() {
+		return
+	}
+	if b.fleet.MoveKey(s.comet) == "" {
+		b.deliveries.unended.Add(1)
 		return
 	}
 	b.deliveries.cutOff.Add(1)
 	go func() {
 		defer b.deliveries.settled.Add(1)
-		if b.fleet.MoveKey(s.comet) != "" {
-			b.endSessionAtComets(s.clientID, endingTimeout, s.comet.Current())
-		} else if err := b.disconnectOverSocket(s, upgrade); err != nil {
-			b.log.Warn("could not end the session of a slow client; it may miss messages", zap.String("comet", s.comet.Name), zap.Error(err))
-		}
+		b.endSessionAtComets(s.clientID, endingTimeout, s.comet.Current())
 	}()
 }
 
@@ -107,54 +112,9 @@ func (b *Balancer) awaitSessionEndings() {
 		time.Sleep(clientsTick)
 	}
 	if n := b.deliveries.cutOff.Load(); n > 0 {
-		b.log.Warn("some WebSocket clients did not read everything within stop-time; they have to handshake", zap.Int64("sessions", n))
+		b.log.Warn("some WebSockets closed with messages undelivered; the comets were asked to end their sessions", zap.Int64("sessions", n))
 	}
-}
-
-// disconnectOverSocket ends a session at any Bayeux server. It uses a new WebSocket, as the client would for continuing the
-// session. Over HTTP, CometD would find the session only by a cookie.
-func (b *Balancer) disconnectOverSocket(s carriedSession, upgrade string) error {
-	deadline := time.Now().Add(endingTimeout)
-	out := &upstream.Request{Head: b.ownUpgradeHead(s.comet, upgrade), Wait: endingTimeout, NeedsNewConn: true}
-	w, fail := backendOf(s.comet).pool.RoundTrip(out, true, endingTimeout, func() *upstream.Failure { return nil })
-	if fail != nil {
-		return fail
+	if n := b.deliveries.unended.Load(); n > 0 {
+		b.log.Warn("some WebSockets closed with messages undelivered; their sessions may continue without them", zap.Int64("sessions", n))
 	}
-	defer w.Close()
-	defer time.AfterFunc(time.Until(deadline), func() { w.Conn.Close() }).Stop()
-	br := getReader(w)
-	defer putReader(br)
-	response, _, err := upstream.NextUpgrade(br)
-	if err != nil {
-		return fmt.Errorf("read response to upgrade: %w", err)
-	}
-	if response.Status != fasthttp.StatusSwitchingProtocols {
-		return fmt.Errorf("HTTP status %d", response.Status)
-	}
-	text := fmt.Appendf(nil, `[{"id":"bye","channel":"/meta/disconnect","clientId":%s}]`, bayeux.String(s.clientID))
-	disconnect := wsframe.Masked(wsframe.Message{Op: wsframe.OpText, Payload: text})
-	if _, err := w.Conn.Write(slices.Concat(disconnect, wsframe.MaskedClose(wsframe.Normal))); err != nil {
-		return fmt.Errorf("send disconnect: %w", err)
-	}
-	_, _ = io.Copy(io.Discard, br) // Closing before the server does could discard the disconnect.
-	return nil
-}
-
-// ownUpgradeHead returns an upgrade request with the target and the credentials of the client's upgrade, which may be empty.
-func (b *Balancer) ownUpgradeHead(c *fleet.Comet, upgrade string) []byte {
-	var client fasthttp.RequestHeader
-	if upgrade == "" || client.Read(bufio.NewReaderSize(strings.NewReader(upgrade+"\r\n"), 2*maxUpgrade)) != nil {
-		client.SetRequestURI(b.conf().Path)
-		client.SetHost(c.Addr)
-	}
-	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n", client.RequestURI())
-	head = headers.AppendLine(head, wsframe.HeaderVersion, []byte(wsframe.Version))
-	head = headers.AppendLine(head, wsframe.HeaderKey, []byte("AAAAAAAAAAAAAAAAAAAAAA=="))
-	head = headers.AppendLine(head, endpoint.ProxiedHeader, []byte("1"))
-	for _, name := range []string{"Host", "Origin", "Cookie", "Authorization", "Sec-WebSocket-Protocol"} {
-		if value := client.Peek(name); len(value) > 0 {
-			head = headers.AppendLine(head, name, value)
-		}
-	}
-	return append(head, "\r\n"...)
 }

@@ -1,87 +1,145 @@
 package balancer
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
-// burstServer answers a connect with a burst of messages, and reports disconnects.
-func burstServer(messages int, disconnects chan<- string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		conn, err := upgrader.Upgrade(w, r, nil)
-		if err != nil {
+// burstScene has a client whose server answers a connect with a burst of messages.
+type burstScene struct {
+	messages     int
+	ext, cookie  string
+	connectError string
+	isForeign    bool
+	stopTime     time.Duration
+
+	ended atomic.Bool // The server was asked to end the session, in whatever way.
+}
+
+func (s *burstScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !websocket.IsWebSocketUpgrade(r) {
+		if strings.Contains(r.Header.Get(movewire.Header), " "+string(movewire.End)+" ") {
+			s.ended.Store(true)
+		}
+		fmt.Fprint(w, "{}")
+		return
+	}
+	conn, err := upgrader.Upgrade(w, r, nil)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	for {
+		var got []struct{ Channel string }
+		if conn.ReadJSON(&got) != nil {
 			return
 		}
-		defer conn.Close()
-		for {
-			var got []struct{ Channel, ClientID string }
-			if conn.ReadJSON(&got) != nil {
-				return
+		switch got[0].Channel {
+		case "/meta/disconnect":
+			s.ended.Store(true)
+		case "/meta/connect":
+			const reply = `[{"id":"1","channel":"/meta/connect","successful":%t,"error":%q}]`
+			conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, reply, s.connectError == "", s.connectError))
+			for range s.messages {
+				conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `[{"channel":"/a","data":%q}]`, strings.Repeat("x", 2000)))
 			}
-			switch got[0].Channel {
-			case "/meta/disconnect":
-				disconnects <- got[0].ClientID
-			case "/meta/connect":
-				for range messages {
-					conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `[{"channel":"/a","data":%q}]`, strings.Repeat("x", 2000)))
-				}
-			}
+		case "/release":
+			conn.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseServiceRestart, string(movewire.Departed)))
 		}
+	}
+}
+
+// start returns when the client has read the reply to its connect.
+func (s *burstScene) start(t *testing.T) (*testBalancer, *websocket.Conn) {
+	t.Helper()
+	comet := newFakeComet(t, "a", s.ServeHTTP)
+	node := comet.node()
+	if !s.isForeign {
+		node.MoveKey = "key"
+	}
+	gossip := gossipOf()
+	<-gossip.views
+	gossip.view.Store(&cluster.View{Nodes: []cluster.Node{node}})
+	gossip.views <- gossip.View()
+	cfg := DefaultConfig()
+	cfg.Limits.WriteTimeout = time.Minute
+	cfg.StopTime = cmp.Or(s.stopTime, 200*time.Millisecond)
+	b := runBalancer(t, cfg, gossip)
+	b.until("the comet is healthy", func() bool { return b.fleet.Snapshot().NumAccepting() == 1 })
+	conn := b.dial("/cometd", "Cookie: sso="+s.cookie)
+	conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `[{"id":"1","channel":"/meta/connect","clientId":%q,"ext":{%s}}]`, comet.clientID(), s.ext))
+	if _, _, err := conn.ReadMessage(); err != nil {
+		t.Fatal(err)
+	}
+	return b, conn
+}
+
+func (s *burstScene) expectEnded(t *testing.T, want bool) {
+	t.Helper()
+	if got := s.ended.Load(); got != want {
+		t.Errorf("the session was ended: %t, want %t", got, want)
 	}
 }
 
 func TestStopLeavesNoSilentGap(t *testing.T) {
 	t.Parallel()
+	long := strings.Repeat("x", maxUpgrade)
 	for name, c := range map[string]struct {
-		messages           int
-		ext, cookie        string
+		scene              *burstScene
 		catchesUp, mustEnd bool
 	}{
-		"slow":              {messages: 10, catchesUp: true},
-		"slow, far behind":  {messages: 5000, catchesUp: true},
-		"stuck":             {messages: 10, mustEnd: true},
-		"stuck, far behind": {messages: 5000, mustEnd: true},
-		"stuck, opaque":     {messages: 10, cookie: strings.Repeat("x", maxUpgrade), mustEnd: true},
-		"acknowledging":     {messages: 10, ext: `"ack":1`},
-		"counting":          {messages: 10, ext: `"halley.received":1`},
+		"slow":             {scene: &burstScene{messages: 10, stopTime: time.Minute}, catchesUp: true},
+		"slow, far behind": {scene: &burstScene{messages: 5000, stopTime: time.Minute}, catchesUp: true},
+		"lacking nothing":  {scene: &burstScene{}},
+		"stuck":            {scene: &burstScene{messages: 5000}, mustEnd: true},
+		"stuck, opaque":    {scene: &burstScene{messages: 5000, cookie: long}, mustEnd: true},
+		"stuck, foreign":   {scene: &burstScene{messages: 5000, isForeign: true}},
+		"refused":          {scene: &burstScene{messages: 5000, connectError: "402::session_unknown"}},
+		"refused, opaque":  {scene: &burstScene{messages: 5000, connectError: "402::session_unknown", cookie: long}},
+		"acknowledging":    {scene: &burstScene{messages: 5000, ext: `"ack":1`}},
+		"counting":         {scene: &burstScene{messages: 5000, ext: `"halley.received":1`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
-				cfg := quickConfig()
-				cfg.Limits.WriteTimeout = time.Minute
-				cfg.StopTime = 200 * time.Millisecond
-				if c.catchesUp {
-					cfg.StopTime = time.Minute
-				}
-				disconnects := make(chan string, 2)
-				b := startWithComets(t, cfg, newFakeComet(t, "a", burstServer(c.messages, disconnects)))
-				conn := b.dial("/cometd", "Cookie", "sso="+c.cookie)
-				defer conn.Close()
-				conn.WriteMessage(websocket.TextMessage, []byte(`[{"id":"1","channel":"/meta/connect","clientId":"slow","ext":{`+c.ext+`}}]`))
-				if _, _, err := conn.ReadMessage(); err != nil {
-					t.Fatal(err)
-				}
+				b, conn := c.scene.start(t)
 				var stopping sync.WaitGroup
 				stopping.Go(b.stop)
 				if c.catchesUp {
-					catchUpLate(t, conn, c.messages-1)
+					catchUpLate(t, conn, c.scene.messages)
 				}
 				stopping.Wait()
-				if hasEnded := len(disconnects) == 1 && <-disconnects == "slow"; hasEnded != c.mustEnd {
-					t.Errorf("the session was ended: %t, want %t", hasEnded, c.mustEnd)
-				}
+				c.scene.expectEnded(t, c.mustEnd)
 			})
 		})
 	}
+}
+
+func TestStopDoesNotWaitForAnIdleClient(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		scene := &burstScene{stopTime: time.Minute}
+		b, _ := scene.start(t)
+		time.Sleep(15 * time.Second)
+		began := time.Now()
+		b.stop()
+		if took := time.Since(began); took > 3*time.Second {
+			t.Errorf("the stop took %v, want at most 3s", took)
+		}
+		scene.expectEnded(t, false)
+	})
 }
 
 // catchUpLate publishes for longer than an ordinary close takes, and only then reads. It answers the close frame, but

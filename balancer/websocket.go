@@ -59,6 +59,7 @@ type webSocket struct {
 	state            socketState    // changed only by apply
 	hasSentMessage   bool           // a comet has got a whole message of the client
 	hadSession       bool           // it has carried a session, so what its upgrade says may be out of date
+	lacksOnlyClose   bool           // everything was delivered when the balancer closed it without a comet
 	handshakeAdvices uint8          // how often the client was advised to handshake since it lost its comet
 	redirects        uint8          // redirects in a row
 }
@@ -318,6 +319,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	result := s.dialogue.FromComet(p)
 	s.owner.endHandshakeByReply(&result)
 	s.noteConnectError(result.ConnectError)
+	s.carried.forgetIfRefused(result.ConnectError)
 	s.noteSession()
 	if result.Refused {
 		s.b.drains.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)

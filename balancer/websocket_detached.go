@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/internal/net/panicguard"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
@@ -41,7 +42,7 @@ func (c *fastConn) serveDetached() {
 		case errors.Is(err, eventloop.ErrAgain):
 			return
 		case err != nil:
-			c.close()
+			c.cutOff()
 			return
 		case c.closeAfterWrite:
 			c.discardFrames(p[:n])
@@ -58,7 +59,7 @@ func (c *fastConn) handleFrames(p []byte) {
 	c.sock.Spend(a.Work)
 	switch {
 	case a.Ended == wssession.ClientClosed:
-		s.carried = carriedSession{}
+		c.giveUpOnClient()
 		c.closeAfterWrite = true
 		c.writeFrames(a.Frames)
 	case a.Ended == wssession.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
@@ -81,7 +82,7 @@ func (c *fastConn) discardFrames(p []byte) {
 	c.sock.Spend(sent.Work)
 	c.sock.PushBack(p[sent.Read:])
 	if s.dialogue.HasClientLeft() {
-		s.carried = carriedSession{}
+		c.giveUpOnClient()
 	}
 }
 
@@ -98,7 +99,7 @@ func (c *fastConn) writeFrames(frames []byte) bool {
 		return false // detachedTimeout limits the wait
 	case err != nil:
 		c.answer = nil
-		c.close()
+		c.cutOff()
 		return false
 	}
 	c.answer = nil
@@ -115,6 +116,7 @@ func (c *fastConn) closeDetached(code wsframe.Code, why string) {
 		return
 	}
 	c.closeAfterWrite = true
+	c.detached.lacksOnlyClose = tcpinfo.Unacknowledged(&c.sock) == 0
 	c.loop.b.metrics.closedTunnels.WithLabelValues(why).Inc()
 	c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
 	c.writeFrames(wsframe.CloseFrame(code))
@@ -134,6 +136,22 @@ func (c *fastConn) handleDetachedTimeout() {
 
 // cutOff closes a WebSocket whose client may not have read everything.
 func (c *fastConn) cutOff() {
-	c.loop.b.endCutOffSession(c.detached.carried, c.detached.upgrade)
+	if c.state == clientDetached {
+		c.giveUpOnClient()
+	}
 	c.close()
+}
+
+// giveUpOnClient is called when the client takes no more messages, or is no longer waited for. Only the kernel can still
+// have messages of the last comet, because a tunnel writes them all before it releases its client.
+func (c *fastConn) giveUpOnClient() {
+	s := c.detached
+	dispensable := 0
+	if c.closeAfterWrite {
+		dispensable = tunnel.StreamEndSize
+	}
+	if !s.lacksOnlyClose && tcpinfo.Unacknowledged(&c.sock) > dispensable {
+		c.loop.b.endCutOffSession(s.carried)
+	}
+	s.carried = carriedSession{}
 }

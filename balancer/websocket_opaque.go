@@ -16,10 +16,25 @@ func newOpaqueSocket(c *fleet.Comet) *opaqueSocket {
 	return &opaqueSocket{connects: wssession.NewConnectFinder(), carried: carriedSession{comet: c}}
 }
 
-// noteClientBytes must get all that the client sends to the comet.
-func (s *opaqueSocket) noteClientBytes(p []byte) {
-	if clientID, acknowledges := s.connects.Feed(p); clientID != "" {
-		s.carried.clientID = clientID
-		s.carried.acknowledges = acknowledges
+// WatchClient implements tunnel.Owner.
+func (o *tunnelOwner) WatchClient(p []byte) int {
+	if o.opaque == nil {
+		return 0
 	}
+	clientID, acknowledges, work := o.opaque.connects.Feed(p)
+	if clientID != "" {
+		o.opaque.carried.clientID = clientID
+		o.opaque.carried.acknowledges = acknowledges
+	}
+	return work
+}
+
+// WatchComet implements tunnel.Owner.
+func (o *tunnelOwner) WatchComet(p []byte) int {
+	if o.opaque == nil {
+		return 0
+	}
+	connectError, work := o.opaque.connects.FeedReplies(p)
+	o.opaque.carried.forgetIfRefused(connectError)
+	return work
 }

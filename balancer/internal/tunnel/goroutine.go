@@ -256,6 +256,12 @@ func (g *goroutineDriver) write(to side, p []byte) (n int, progress bool, err er
 	return s.outLen, true, eventloop.ErrAgain
 }
 
+func (g *goroutineDriver) unacknowledged(to side) int {
+	return tcpinfo.UnacknowledgedOn(g.sides[to].conn)
+}
+
+func (g *goroutineDriver) spend(side, int) {}
+
 func (g *goroutineDriver) setTimeout(which side, after time.Duration) {
 	s := &g.sides[which]
 	if after == 0 || s.closed {

@@ -44,6 +44,7 @@ func (r *relay) holdsBack(p []byte) bool {
 	if len(p) == 0 || r.finalSent || r.cometUnwritable || r.late != nil {
 		return false
 	}
+	r.driver.spend(clientSide, r.owner.WatchClient(p))
 	wait := r.owner.Admit(r.Tunnel, p)
 	if wait != nil {
 		r.held = &heldBytes{Wait: wait, bytes: slices.Clone(p)}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // loopDriver drives a relay whose two connections are sockets of one event loop. It has no goroutine, and reads into the
@@ -41,6 +42,9 @@ func (l *loopDriver) write(to side, p []byte) (n int, progress bool, err error) 
 	n, err = l.socket(to).Write(p)
 	return n, l.socket(to).MadeProgress() || n > 0, err
 }
+
+func (l *loopDriver) unacknowledged(to side) int { return tcpinfo.Unacknowledged(l.socket(to)) }
+func (l *loopDriver) spend(s side, work int)     { l.socket(s).Spend(work) }
 
 func (l *loopDriver) setTimeout(s side, after time.Duration) {
 	if after == 0 {

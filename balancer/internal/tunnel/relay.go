@@ -32,6 +32,10 @@ type driver interface {
 	isDrained(from side) bool
 	// write is like [eventloop.Socket.Write] with TLS. progress is set if the peer has taken anything since the last call.
 	write(to side, p []byte) (n int, progress bool, err error)
+	// unacknowledged returns how many bytes the kernel has yet to deliver, or 0 if that is unknown.
+	unacknowledged(to side) int
+	// spend counts work against the turn of a side, if the driver has turns.
+	spend(s side, work int)
 	// setTimeout replaces the side's only deadline, or removes it if after is 0.
 	setTimeout(s side, after time.Duration)
 	closeWrite(s side)
@@ -66,9 +70,12 @@ type relay struct {
 	detaching                 bool             // the client goes to the reattacher once its buffer is flushed
 	cannotDetach              bool             // the client will not continue without the comet
 	isClientGone              bool             // the client's connection has ended from its side
-	isCutOff                  bool             // the owner has been told that the client may lack messages
+	isCutOff                  bool             // the owner has been told that the client lacks messages
+	isDelivered               bool             // the client's side is known to have acknowledged all messages so far
+	hasNothingToRead          bool             // the last message was delivered, and older than readingTime, at the final frames
 	barrier                   barrierState
 	finished                  bool
+	lastMessage               time.Duration // the age of the tunnel when it last forwarded a message to the client
 	partialControl            string        // the start of a control frame of the comet, until the frame is whole
 	late                      *lateMessages // nil until the comet is sent a close frame
 	held                      *heldBytes    // nil unless bytes of the client wait
@@ -119,6 +126,7 @@ func (r *relay) start(begun Preamble) {
 	if r.holdsBack(begun.Early) {
 		begun.Early = nil
 	}
+	r.driver.spend(cometSide, r.owner.WatchComet(begun.Frames))
 	r.countMessages(r.cometFrames.Feed(begun.Frames))
 	r.countMessages(r.clientFrames.Feed(begun.Early))
 	if r.write(&r.down, begun.Answer) && r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
@@ -192,15 +200,27 @@ func (r *relay) pump(d *stream) bool {
 			d.atEOF, d.mayRead = true, d.hungUp
 			return r.handleEOF(d)
 		}
-		if d == &r.up {
-			if !r.forwardFromClient(p) {
-				return false
-			}
-		} else if !r.forward(d, p) {
+		if !r.forwardRead(d, p) {
 			return false
 		}
 	}
 	return !r.finished
+}
+
+// forwardRead forwards bytes that were just read, and notes what they mean for the delivery to the client.
+func (r *relay) forwardRead(d *stream, p []byte) bool {
+	if d == &r.down {
+		r.driver.spend(cometSide, r.owner.WatchComet(p))
+		if r.finalSent {
+			r.noteDroppedBytes(p)
+		}
+		return r.forward(d, p)
+	}
+	isOpen := r.forwardFromClient(p)
+	if isOpen && r.clientFrames.Closed() { // A browser discards the messages that arrive after its own close.
+		r.giveUpOnClient()
+	}
+	return isOpen
 }
 
 // forward forwards p, or drops it if the destination should get nothing more.
@@ -224,7 +244,10 @@ func (r *relay) forward(d *stream, p []byte) bool {
 		return r.forwardUntilClose(p)
 	}
 	r.owner.OnCometData()
-	r.countMessages(r.cometFrames.Feed(p))
+	continuesMessage := r.isWithinCometMessage()
+	messages := r.cometFrames.Feed(p)
+	r.countMessages(messages)
+	r.noteCometBytes(continuesMessage || messages > 0)
 	return r.write(d, p) && (r.GracefulReason() == None || r.applyPendingClose())
 }
 

@@ -98,6 +98,7 @@ func (r *relay) handleEOF(d *stream) bool {
 	switch {
 	case d == &r.up:
 		r.isClientGone = true
+		r.giveUpOnClient()
 		return r.halfCloseComet()
 	case r.finalSent:
 		return r.closeIfBothEnded()
@@ -148,9 +149,10 @@ func (r *relay) endClientStream() bool {
 	if !r.readLateMessages() {
 		return true
 	}
+	r.hasNothingToRead = r.confirmDelivery() && r.age()-r.lastMessage > readingTime
 	r.finalSent = true
 	r.cometHealthy = r.closeReason().isCometHealthy()
-	if mayCometSendMore := r.cometHealthy && !r.down.atEOF && !r.cometFrames.Closed(); mayCometSendMore {
+	if r.cometHealthy && r.isWithinCometMessage() {
 		r.reportCutOff()
 	}
 	if !r.write(&r.down, r.finalFrames(&r.cometFrames, r.late)) {
@@ -198,6 +200,9 @@ func (r *relay) closeIfBothEnded() bool {
 func (r *relay) handleWriteError(d *stream) bool {
 	if d == &r.down {
 		r.isClientGone = true
+		if !r.isDelivered { // The kernel does not count the bytes that it has refused.
+			r.reportCutOff()
+		}
 		r.closeBoth()
 		return false
 	}
@@ -279,6 +284,7 @@ func (r *relay) checkProgress(d *stream, toClient bool) bool {
 		return true
 	case toClient:
 		r.reason.CompareAndSwap(uint32(None), uint32(ClientStuck))
+		r.giveUpOnClient()
 		r.driver.close(clientSide, true)
 		r.closeBoth()
 		return false

@@ -17,6 +17,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 	}
 	for passed := 0; ; { // The first bytes of p may be a ping that is passed on.
 		mayLeave := r.canSwitchComet()
+		continuesMessage := r.isWithinCometMessage()
 		n, messages, found := r.cometFrames.FeedUntilControl(p[passed:], r.HasBarrier())
 		n += passed
 		if r.leavesForCometData(p[:n], mayLeave) {
@@ -24,6 +25,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 		}
 		r.owner.OnCometData()
 		r.countMessages(messages)
+		r.noteCometBytes(continuesMessage || messages > 0)
 		if !r.write(&r.down, p[:n]) {
 			return false
 		}

@@ -50,6 +50,10 @@ type Tunnel struct {
 type Owner interface {
 	// Admit is called before bytes of the client go to the comet. It returns nil unless they have to wait.
 	Admit(t *Tunnel, p []byte) Wait
+	// WatchClient is shown the same bytes as Admit. It returns the work of reading them, as in [Verdict].
+	WatchClient(p []byte) (work int)
+	// WatchComet is the same for the bytes of the comet.
+	WatchComet(p []byte) (work int)
 	// CountMessages records messages forwarded in either direction.
 	CountMessages(messages int)
 	// OnCometData is called when something has come from the comet.
@@ -65,7 +69,7 @@ type Owner interface {
 	// AwaitsDelivery reports whether a close waits beyond its usual time limits, for the comet's last message and for the
 	// client to close too. It is asked again whenever such a limit passes.
 	AwaitsDelivery() bool
-	// OnCutOff is called when the tunnel gives up although the client may lack messages of the comet.
+	// OnCutOff is called at most once, when messages of the comet are dropped or remain undelivered.
 	OnCutOff()
 	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
 	OnPanic(p *panicguard.Panic)

@@ -31,15 +31,21 @@ func NewConnectFinder() *ConnectFinder {
 
 // Feed takes the client's next bytes, and returns the session of the last connect among them, if there is one.
 // The finder gives up for good on a client whose bytes cost too much work.
-func (f *ConnectFinder) Feed(p []byte) (clientID string, acknowledges bool) {
+func (f *ConnectFinder) Feed(p []byte) (clientID string, acknowledges bool, work int) {
 	const maxWork = 4 * eventloop.Turn
 	d := &f.dialogue
-	for work := 0; len(p) > 0 && !d.broken; {
+	for len(p) > 0 && !d.broken {
 		sent := d.FromClient(p, time.Time{}, false)
 		p = p[sent.Read:]
 		work += sent.Work
 		d.broken = d.broken || work > maxWork
 	}
 	clientID, _ = d.TakeConnectedSession()
-	return clientID, d.Acknowledges()
+	return clientID, d.Acknowledges(), work
+}
+
+// FeedReplies takes the comet's next bytes, and returns the error of a connect that they refuse, if there is one.
+func (f *ConnectFinder) FeedReplies(p []byte) (connectError string, work int) {
+	result := f.dialogue.FromComet(p)
+	return result.ConnectError, result.Work
 }

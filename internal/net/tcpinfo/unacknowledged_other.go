@@ -1,0 +1,5 @@
+//go:build !linux
+
+package tcpinfo
+
+func sendQueueLen(uintptr) int { return 0 }
