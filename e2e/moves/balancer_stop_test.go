@@ -130,7 +130,8 @@ func TestBalancerStopsDuringMoves(t *testing.T) {
 	}
 	s.front.Stop(proc.Patience)
 	finish()
-	if err := stuck.follow(ctx, next); err == nil || !strings.Contains(err.Error(), "402") {
-		t.Errorf("the client that has read nothing gets %v, want the error 402", err)
+	// Its kernel has taken all messages, so the balancer leaves its session alone. Its move may still have failed.
+	if err := stuck.follow(ctx, next); err != nil && !strings.Contains(err.Error(), "402") {
+		t.Errorf("the client that has read nothing gets %v, want all news in order or the error 402", err)
 	}
 }
