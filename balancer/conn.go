@@ -179,7 +179,7 @@ type clientConn struct {
 	idleSince    atomic.Int64 // idle since, in Unix nanoseconds; 0 during a request
 	waiter       atomic.Pointer[waitHandle]
 	// movingSession is set if the connection is a WebSocket whose upgrade is being repeated.
-	movingSession atomic.Pointer[movingSession]
+	movingSession atomic.Pointer[carriedSession]
 	// answerSource is the comet connection from which an answer is being streamed, if any.
 	answerSource atomic.Pointer[net.Conn]
 

@@ -47,7 +47,7 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 				detached = c.handoff.resumed.socket
 			}
 			if detached != nil {
-				c.movingSession.Store(&movingSession{carriedSession: detached.carried, upgrade: detached.upgrade})
+				c.movingSession.Store(new(detached.carried))
 			}
 		}
 		defer func() {

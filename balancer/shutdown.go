@@ -77,7 +77,7 @@ func (b *Balancer) closeRemainingClients() {
 	b.deliveries.isTimeUp.Store(true)
 	b.tunnels.CloseAll(tunnel.Stopping)
 	for _, s := range moving {
-		b.endCutOffSession(s.carriedSession)
+		b.endCutOffSession(*s)
 	}
 	for began := time.Now(); b.hasClients() && time.Since(began) < cleanupTimeout; {
 		time.Sleep(clientsTick)

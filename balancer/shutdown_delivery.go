@@ -44,15 +44,9 @@ func (s *carriedSession) forgetIfRefused(connectError string) {
 	}
 }
 
-// movingSession is the session of a WebSocket that is in the handler, on its way to the next comet.
-type movingSession struct {
-	carriedSession
-	upgrade string
-}
-
 // movingSessionsWithUndelivered returns the sessions of the WebSockets whose repeated upgrades have not led to a tunnel yet,
 // and for which the kernel still has data.
-func (s *connSet) movingSessionsWithUndelivered() (all []*movingSession) {
+func (s *connSet) movingSessionsWithUndelivered() (all []*carriedSession) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for conn := range s.set {
