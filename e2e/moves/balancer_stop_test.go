@@ -88,7 +88,7 @@ func (p *plainSocket) follow(ctx context.Context, next *cloud.Balancer) error {
 			case m.Data.N != p.last+1:
 				return fmt.Errorf("number %d follows %d", m.Data.N, p.last)
 			case isAtNext && ctx.Err() != nil:
-				return nil
+				return nil //nolint:nilerr // The end of ctx only says that the test has seen enough.
 			default:
 				p.last++
 			}

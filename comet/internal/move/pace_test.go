@@ -2,8 +2,9 @@ package move
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func fillPace(p *Pace) (turns []*Turn) {
@@ -15,7 +16,7 @@ func fillPace(p *Pace) (turns []*Turn) {
 
 func TestPaceFollowsTheMoves(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := NewPace()
 		turns := fillPace(p)
 		for _, round := range []struct {
@@ -46,7 +47,7 @@ func TestPaceFollowsTheMoves(t *testing.T) {
 
 func TestPaceGrowsOnlyInUseAndUpToItsLimit(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := NewPace()
 		for range 1000 {
 			p.Begin().End()
