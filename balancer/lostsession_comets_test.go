@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/wssession"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
@@ -24,11 +26,11 @@ func TestSubscribeThatIsRefusedOnAWebSocketEndsTheSessionAtItsComet(t *testing.T
 			io.WriteString(w, "{}")
 		})
 		for channel, want := range map[string]int64{bayeux.MetaSubscribe: 1, bayeux.MetaConnect: 0, "/chat": 0} {
-			messages, err := bayeux.Parse(fmt.Appendf(nil, `[{"channel":%q,"clientId":%q}]`, channel, end.ClientID))
-			if err != nil {
-				t.Fatal(err)
-			}
-			b.refuseOnSocket(messages, reply.TryAgain)
+			frame := wsframe.Masked(wsframe.Message{Op: wsframe.OpText, Payload: fmt.Appendf(nil, `[{"channel":%q,"clientId":%q}]`, channel, end.ClientID)})
+			s := &webSocket{b: b.Balancer, targetSession: end.ClientID}
+			negotiated, _ := wsframe.ReadNegotiated("")
+			s.dialogue, _ = wssession.New(negotiated)
+			s.refuseFrames(append(frame, frame...), reply.TryAgain)
 			if got := endings.Swap(0); got != want {
 				t.Errorf("%s: the comet got %d orders to end the session, want %d", channel, got, want)
 			}

@@ -108,7 +108,9 @@ func (s *search) askUntilSettled(first *fleet.Comet) movewire.Result {
 		if result.Released {
 			s.leavePlace(concurrency.Unknown)
 			failed = append(failed, first)
-			first = s.chooseComet(failed)
+			if other := s.chooseComet(failed); other != nil && other.GetsSessions() {
+				first = other
+			}
 		}
 		time.Sleep(searchPause)
 	}

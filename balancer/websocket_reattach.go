@@ -239,17 +239,20 @@ func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
 // replyAndPark answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo reply.Func) {
 	s.reattach.origin, s.reattach.returning = nil, false
-	b.parkSocket(ctx, s, func(early []byte) wssession.Answers {
-		refusesSubscribe := false
-		answers := s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte {
-			refusesSubscribe = refusesSubscribe || reply.HasChannel(messages, bayeux.MetaSubscribe)
-			return b.refuseOnSocket(messages, replyTo)
-		})
-		if refusesSubscribe && s.targetSession != "" {
-			b.endSessionAtComets(s.targetSession, refusalDelay)
-		}
-		return answers
+	b.parkSocket(ctx, s, func(early []byte) wssession.Answers { return s.refuseFrames(early, replyTo) })
+}
+
+// refuseFrames replies to frames that no comet gets. A subscribe among them also ends the session at the comets.
+func (s *webSocket) refuseFrames(early []byte, replyTo reply.Func) wssession.Answers {
+	refusesSubscribe := false
+	answers := s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte {
+		refusesSubscribe = refusesSubscribe || reply.HasChannel(messages, bayeux.MetaSubscribe)
+		return s.b.refuseOnSocket(messages, replyTo)
 	})
+	if refusesSubscribe && s.targetSession != "" {
+		s.b.endSessionAtComets(s.targetSession, refusalDelay)
+	}
+	return answers
 }
 
 // returnToFirstComet returns a WebSocket to its first comet, which then gets the client's message and answers it.
