@@ -80,7 +80,7 @@ func TestDrainMissesNothingWithoutCatchingUp(t *testing.T) {
 			return len(s.Clients) == 12 && !slices.ContainsFunc(s.Clients, func(c guest) bool { return c.Comet == "" || c.Got == 0 })
 		}
 		before := r.sees("the clients hear the numbers", haveAllHeard)
-		drained := before.Clients[0].Comet
+		drained := cometWithBothTransports(t, before.Clients)
 		isThere := func(c guest) bool { return c.Comet == drained }
 		r.press("comets/"+drained+"/drain", http.StatusNoContent)
 		r.sees("they have left", func(s *seen) bool { return haveAllHeard(s) && !slices.ContainsFunc(s.Clients, isThere) })
@@ -185,4 +185,16 @@ func TestWhatCannotBeDoneNow(t *testing.T) {
 			t.Errorf("%v: %v", err, got)
 		}
 	}
+}
+
+// cometWithBothTransports finds a comet that has both kinds of clients. Which one does depends on the order of their arrival.
+func cometWithBothTransports(t *testing.T, clients []guest) string {
+	t.Helper()
+	for _, one := range clients {
+		if slices.ContainsFunc(clients, func(other guest) bool { return other.Comet == one.Comet && other.Transport != one.Transport }) {
+			return one.Comet
+		}
+	}
+	t.Fatalf("no comet has clients of both transports: %+v", clients)
+	return ""
 }
