@@ -97,6 +97,7 @@ func (s *story) tell() {
 	b.Kill()
 	s.logs("balancer", front.Process, "comet down", "node failed")
 	s.asks("balancer", front.Admin, "GET", "comets", "checkError")
+	wire.New(t, a.URL()).MustHandshake() // Only a comet with sessions drains, and the first has expired by now.
 	a.Stop(proc.Patience)
 	s.logs("balancer", front.Process, "node left", "comet gone")
 	s.logs("comet", a.Process, "leaving", "draining", "drained")
