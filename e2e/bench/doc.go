@@ -10,15 +10,13 @@
 // works; they assert no figure. FiguresOverTLS instead of Figures$ measures a comet that speaks TLS,
 // and FiguresOfChromium what waits in Chromium, at the balancer, other proxies and a comet.
 //
-// Likewise the balancer, beside HAProxy and nginx (testdata/bench):
+// Likewise the balancer's memory, beside HAProxy and nginx (testdata/bench):
 //
-//	HALLEY_SIDE=3 go test -tags e2e ./e2e/bench -run SideBySide -v -timeout 90m
+//	HALLEY_SIDE=1 go test -tags e2e ./e2e/bench -run SideBySide -v -timeout 90m
 //
-// takes that many pairs: in each, every proxy in turn is started for each kind of run, and the
-// ratios are those of the same pair.
+// And their CPU times and latencies, in short windows that alternate:
 //
-// And their latencies, in short windows that alternate:
-//
+//	HALLEY_COSTS=3 go test -tags e2e ./e2e/bench -run 'TestCosts$' -v -timeout 30m
 //	HALLEY_LATENCY=3 go test -tags e2e ./e2e/bench -run 'TestLatency$' -v -timeout 30m
 //
 // And what subscribers that behave like Halley's browser client cost a comet and a balancer:

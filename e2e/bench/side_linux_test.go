@@ -16,7 +16,7 @@ const (
 	partVar = "HALLEY_SIDE_PART"
 )
 
-// TestSideBySide measures the balancer beside other proxies and prints the table.
+// TestSideBySide measures the memory of waiting clients in the balancer and in other proxies, and prints the table.
 func TestSideBySide(t *testing.T) {
 	pairs := number(t, sideVar, 0)
 	if pairs == 0 {
@@ -38,5 +38,5 @@ func TestSideBySide(t *testing.T) {
 		}
 		slices.Reverse(all)
 	}
-	fmt.Printf("\n%s; %s. Medians of %d rounds (least to most), 1/%d of all clients and requests.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
+	fmt.Printf("\n%s; %s. Medians of %d rounds (least to most), 1/%d of all clients.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
 }

@@ -39,5 +39,10 @@ func TestSmallSideRuns(t *testing.T) {
 
 // TestSmallLatencyRuns is a few windows of TestLatency. It asserts no figure.
 func TestSmallLatencyRuns(t *testing.T) {
-	t.Logf("\n%s", measureLatencies(t, 1, 3, inSmall().warm))
+	t.Logf("\n%s", measureLatencies(t, 1, 3, 300))
+}
+
+// TestSmallCostRuns is one window of each load of TestCosts. It fails if a proxy gives a wrong response, and asserts no figure.
+func TestSmallCostRuns(t *testing.T) {
+	t.Logf("\n%s", measureCosts(t, 1, 1, costLoads))
 }

@@ -139,7 +139,7 @@ func TestSideTable(t *testing.T) {
 		}
 	}
 	tab.add(0, ourColumn, map[string]float64{"tunnelfiles": 2.003, "echoed": 12})
-	text := tab.String()
+	text := tab.format(append([]sideRow{{id: "cpu16", format: "%.2f", timesHAProxy: 1.25}}, sideRows...), tab.verdict)
 	for _, want := range []string{
 		"| | balancer | HAProxy 2.6.12 | nginx 1.22.1 | balancer / HAProxy 2.6.12 | balancer / nginx 1.22.1 | target |\n",
 		"| 3.00 (2.00 to 6.00) | 3.00 (1.00 to 4.00) | 4.00 (3.00 to 12.00) | 1.50 (1.00 to 2.00) | 0.50 (0.50 to 1.00) | 1.25 × HAProxy: **missed** |\n",

@@ -38,6 +38,11 @@ func Publish(cookie string) []byte { return post(cookie, publishBody) }
 // Connect is a request with a /meta/connect, which the backend holds.
 func Connect(cookie string) []byte { return post(cookie, connectBody) }
 
+// Page is an application request of the browser with this cookie. The backend gives it the same response as a publish.
+func Page(cookie string) []byte {
+	return fmt.Appendf(nil, "GET /page HTTP/1.1\r\nHost: bench.example\r\nAccept: text/html\r\nCookie: BAYEUX_BROWSER=%s; HALLEY_SERVER=%[1]s\r\n\r\n", cookie)
+}
+
 func post(cookie, body string) []byte {
 	return fmt.Appendf(nil, "POST /cometd HTTP/1.1\r\nHost: bench.example\r\nContent-Type: application/json;charset=UTF-8\r\n"+
 		"Cookie: BAYEUX_BROWSER=%s\r\nContent-Length: %d\r\n\r\n%s", cookie, len(body), body)

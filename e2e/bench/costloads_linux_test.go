@@ -1,0 +1,101 @@
+//go:build e2e
+
+package bench
+
+import "github.com/halleycomet/halley/e2e/internal/rig"
+
+// costLoad is one row of TestCosts.
+type costLoad struct {
+	name, text   string
+	isSecure     bool
+	perWindow    int // chosen so that a window takes about a tenth of a second
+	prepare      preparation
+	timesHAProxy float64 // the target, as in sideRow
+}
+
+// preparation returns a function that runs one window of count operations.
+type preparation func(s *stage, count int) (window func() error)
+
+var costLoads = []costLoad{
+	{name: "requests16", text: "a Bayeux request, 16 connections", perWindow: 1500, prepare: onOpen(16, rig.Publish), timesHAProxy: 1.25},
+	{name: "requests256", text: "a Bayeux request, 256 connections", perWindow: 1500, prepare: onOpen(256, rig.Publish), timesHAProxy: 1.25},
+	{name: "pages", text: "an application request", perWindow: 1000, prepare: onOpen(64, rig.Page)},
+	{name: "messages", text: "a round trip on a WebSocket", perWindow: 2000, prepare: roundTrips, timesHAProxy: 1},
+	{name: "connections", text: "a new connection with one request", perWindow: 500, prepare: newConnections, timesHAProxy: 1},
+	{name: "websockets", text: "a new WebSocket with one round trip", perWindow: 200, prepare: newWebSockets, timesHAProxy: 1.2},
+	{name: "tls-requests", text: "TLS: a Bayeux request", isSecure: true, perWindow: 1500, prepare: onOpen(64, rig.Publish), timesHAProxy: 1.1},
+	{name: "tls-pages", text: "TLS: an application request", isSecure: true, perWindow: 1000, prepare: onOpen(64, rig.Page)},
+	{name: "tls-connections", text: "TLS: a new connection with one request", isSecure: true, perWindow: 50, prepare: newConnections, timesHAProxy: 1},
+	{name: "tls-resumed", text: "TLS: the same with a resumed TLS session", isSecure: true, perWindow: 50, prepare: resumedConnections, timesHAProxy: 1},
+	{name: "tls-websockets", text: "TLS: a new WebSocket with one round trip", isSecure: true, perWindow: 50, prepare: newWebSockets, timesHAProxy: 1.2},
+}
+
+const (
+	// openedAtOnce is how many new connections are open at a time. It divides the windows of new connections evenly.
+	openedAtOnce = 50
+	// echoSize is the length of a publish on a WebSocket, and of its reply.
+	echoSize = 128
+)
+
+// onOpen sends requests on connections that stay open. Each sends its next request when it has a response.
+func onOpen(connections int, request func(cookie string) []byte) preparation {
+	return func(s *stage, count int) func() error {
+		c := s.dial(connections)
+		all := requests(s.cookies, request)
+		return func() error {
+			_, err := c.Closed(all, count, runTime)
+			return err
+		}
+	}
+}
+
+func roundTrips(s *stage, count int) func() error {
+	c := s.dial(64)
+	if err := c.Upgrade(s.cookies, runTime); err != nil {
+		s.tb.Fatal(err)
+	}
+	return func() error {
+		_, err := c.Echo(echoSize, count, runTime)
+		return err
+	}
+}
+
+func newConnections(s *stage, count int) func() error {
+	posts := s.publishes()
+	return useOnce(s, count, func(c *rig.Client) error {
+		_, err := c.Closed(posts, openedAtOnce, runTime)
+		return err
+	})
+}
+
+func resumedConnections(s *stage, count int) func() error {
+	s.tls.Resume = true
+	return newConnections(s, count)
+}
+
+func newWebSockets(s *stage, count int) func() error {
+	return useOnce(s, count, func(c *rig.Client) error {
+		if err := c.Upgrade(s.cookies, runTime); err != nil {
+			return err
+		}
+		return c.EchoEach(echoSize, runTime)
+	})
+}
+
+// useOnce returns a window that opens, uses and closes count connections.
+func useOnce(s *stage, count int, use func(*rig.Client) error) func() error {
+	return func() error {
+		for range count / openedAtOnce {
+			c, err := s.connect(openedAtOnce)
+			if err != nil {
+				return err
+			}
+			err = use(c)
+			c.Close()
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
