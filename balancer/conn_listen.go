@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/testhook"
@@ -150,8 +151,7 @@ type acceptor struct {
 
 func (b *Balancer) newAcceptor(ln Listener) (*acceptor, error) {
 	a := &acceptor{
-		b: b, ln: accept.WithRetry(ln, b.logAcceptError),
-		proxy: b.conf().ProxyProtocol, protocols: clientProtocols(),
+		b: b, proxy: b.conf().ProxyProtocol, protocols: clientProtocols(),
 		ready: make(chan net.Conn), closed: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if ln.TLS {
@@ -160,6 +160,10 @@ func (b *Balancer) newAcceptor(ln Listener) (*acceptor, error) {
 		}
 		a.tls = b.certs.server
 	}
+	if own, ok := ln.Listener.(accept.Exclusive); ok && a.isBareTCP() { // A handshake would need Go's poller anyway.
+		ln.Listener = eventloop.BareListener(own.TCPListener)
+	}
+	a.ln = accept.WithRetry(ln, b.logAcceptError)
 	return a, nil
 }
 

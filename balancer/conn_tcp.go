@@ -6,10 +6,11 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
-// tcpConn is a client's *net.TCPConn, or its counterpart on the simulated network of a test.
+// tcpConn is a client's [eventloop.Conn], or its counterpart on the simulated network of a test.
 type tcpConn interface {
 	net.Conn
 	io.ReaderFrom
@@ -21,7 +22,7 @@ type tcpConn interface {
 // asTCP returns conn if it is a TCP connection without any layer on top.
 func asTCP(conn net.Conn) (tcpConn, bool) {
 	switch conn.(type) {
-	case *net.TCPConn, testhook.Conn:
+	case *net.TCPConn, *eventloop.BareConn, testhook.Conn:
 		tcp, ok := conn.(tcpConn)
 		return tcp, ok
 	}

@@ -202,10 +202,10 @@ func (c *fastConn) handToServer(why exitReason, h *handoff) {
 }
 
 // releaseSocket takes the connection out of the loop, or returns nil if that fails. A request that is not yet known to be for
-// Bayeux may reach a program's own handler, which expects all methods of a *net.TCPConn.
+// Bayeux may reach the handler of [Balancer.ServePages], which expects all methods of a *net.TCPConn.
 func (c *fastConn) releaseSocket(why exitReason) eventloop.Conn {
 	isUnparsed := why == exitOther || why == exitPipelined || why == exitLarge || why == exitLate
-	if isUnparsed {
+	if isUnparsed && c.loop.b.pages != nil {
 		conn, _ := c.sock.Release() // it has closed the connection after an error
 		return plainTCP(conn)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/cmd/balancer/internal/handover"
+	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/sdnotify"
@@ -222,7 +223,7 @@ func (p *process) run(ctx context.Context) error {
 // clientListeners returns the listeners for clients.
 func (p *process) clientListeners() (all []balancer.Listener) {
 	if p.listeners.Listen != nil {
-		all = append(all, balancer.Listener{Listener: p.listeners.Listen, TLS: p.set.listenUsesTLS()})
+		all = append(all, balancer.Listener{Listener: accept.MarkExclusive(p.listeners.Listen), TLS: p.set.listenUsesTLS()})
 	}
 	if p.listeners.TLS != nil {
 		all = append(all, balancer.Listener{Listener: p.listeners.TLS, TLS: true})

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BareConn is a TCP connection that has left a loop for a moment. Giving a socket to Go's poller and taking it back costs about
+// BareConn is a TCP connection that is on its way to a loop, or has left one for a moment. Giving a socket to Go's poller and taking it back costs about
 // twenty system calls, so a BareConn does that only when it first has to wait. It is safe for concurrent use.
 type BareConn struct {
 	mu sync.Mutex

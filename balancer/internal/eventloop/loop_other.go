@@ -104,6 +104,9 @@ func (s *Socket) Release() (net.Conn, error) { return nil, net.ErrClosed }
 // BareConn does not exist on this system.
 type BareConn struct{ Conn }
 
+// BareListener returns ln.
+func BareListener(ln *net.TCPListener) net.Listener { return ln }
+
 // ReleaseBare fails.
 func (s *Socket) ReleaseBare() *BareConn { return nil }
 

@@ -100,11 +100,7 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 			return err
 		}
 	}
-	// As the net package does.
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepIdle)
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepIdle)
+	setTCPOptions(fd)
 	if err := unix.Connect(fd, to); err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		unix.Close(fd)
 		return os.NewSyscallError("connect", err)
@@ -117,9 +113,6 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 	}
 	return nil
 }
-
-// keepIdle is net.Dialer's default keep-alive period, in seconds.
-const keepIdle = 15
 
 func sockaddr(addr netip.AddrPort) (family int, to unix.Sockaddr) {
 	if ip := addr.Addr().Unmap(); ip.Is4() {
@@ -267,7 +260,7 @@ func (s *Socket) Close() {
 
 func (s *Socket) closeTCP() {
 	s.unregister()
-	unix.Close(s.fd) // also removes the socket from the epoll set, since this is its only descriptor
+	rawClose(s.fd) // also removes the socket from the epoll set, since this is its only descriptor
 	s.fd = -1
 }
 
