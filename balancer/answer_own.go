@@ -60,7 +60,7 @@ func (b *Balancer) retryInterval() time.Duration {
 // 429, 502, 503 or 504.
 func (b *Balancer) writeOwnAnswer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.parked {
-		returnParkedToLoop(ctx)
+		returnWithoutAnswer(ctx)
 		return
 	}
 	headers.ResetResponse(ctx)
@@ -165,7 +165,7 @@ const (
 // arrives, only a handshake is answered; the client resends anything else.
 func (b *Balancer) answerUpgrade(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.parked {
-		returnParkedToLoop(ctx)
+		returnWithoutAnswer(ctx)
 		return
 	}
 	defer b.recordOwnAnswer(rq, o.why, byBalancer)

@@ -248,6 +248,22 @@ func (c *clientConn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
+// withTLS returns the connection from which requests are read: the TLS layer if there is one, and otherwise c.
+func (c *clientConn) withTLS() net.Conn {
+	if c.tls != nil {
+		return c.tls
+	}
+	return c
+}
+
+// noteWholeRequest is called before a request is served.
+func (c *clientConn) noteWholeRequest() {
+	c.idleSince.Store(0)
+	if s := c.handoff.repeatedSocket(); s != nil {
+		c.movingSession.Store(new(s.carried))
+	}
+}
+
 // setIdle is called when the connection becomes active or idle.
 func (c *clientConn) setIdle(idle bool) {
 	if idle {
@@ -273,13 +289,14 @@ func (c *clientConn) SetReadDeadline(t time.Time) error {
 	return err
 }
 
-// isParked reports whether the request is parked in its event loop, in which case the server's answer
-// must be discarded.
-func (c *clientConn) isParked() bool { return c.handoff != nil && c.handoff.parked != nil }
+// discardsAnswer reports whether the request is parked or opens a tunnel, so that the client must not get the server's answer.
+func (c *clientConn) discardsAnswer() bool {
+	return c.handoff != nil && (c.handoff.parked != nil || c.handoff.takeOver != nil)
+}
 
-// Write discards the server's answer to a parked request.
+// Write writes nothing if discardsAnswer says so.
 func (c *clientConn) Write(p []byte) (int, error) {
-	if c.tls == nil && c.isParked() {
+	if c.tls == nil && c.discardsAnswer() {
 		return len(p), nil
 	}
 	return c.tcpConn.Write(p)

@@ -56,9 +56,9 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write discards the server's answer to a parked request.
+// Write writes nothing if discardsAnswer says so.
 func (c *tlsConn) Write(p []byte) (int, error) {
-	if c.raw.isParked() {
+	if c.raw.discardsAnswer() {
 		return len(p), nil
 	}
 	return c.TLS.Write(p)

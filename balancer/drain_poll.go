@@ -281,7 +281,7 @@ func (b *Balancer) endPolls(to *upstream.Pool, keepsSessions bool) {
 		return
 	}
 	to.InterruptPolls()
-	b.fast.forLoopPools(to, func(p *upstream.LoopPool) { p.Fail(upstream.Drained, true) })
+	b.fast.forLoopPools(to, (*upstream.LoopPool).InterruptPolls)
 }
 
 // forceDismissal answers a poll that is broken off at the end of a drain and cannot be sent

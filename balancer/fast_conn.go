@@ -184,10 +184,9 @@ func (c *fastConn) becomeIdle() {
 }
 
 // handToServer hands the connection to the server, with the request and its state in h. The server takes
-// ownership of everything in h.
+// ownership of everything in h. The loop stands in for it if the request is an ordinary upgrade.
 func (c *fastConn) handToServer(why exitReason, h *handoff) {
 	l := c.loop
-	l.path.metrics.exits[why].Inc()
 	conn := c.releaseSocket(why)
 	c.request = nil
 	c.unlink()
@@ -197,7 +196,10 @@ func (c *fastConn) handToServer(why exitReason, h *handoff) {
 		l.path.clients.Add(-1)
 		return
 	}
-	l.submitToServer(clientSocket{Conn: conn, slot: c.slot, proxiedAddr: c.proxiedAddr, peer: c.peer, tls: c.tls}, h)
+	client := l.newClientConn(clientSocket{Conn: conn, slot: c.slot, proxiedAddr: c.proxiedAddr, peer: c.peer, tls: c.tls}, h)
+	if !l.serveUpgrade(client) {
+		l.submitToWorker(client, why)
+	}
 	l.path.clients.Add(-1) // only after the server has counted the connection
 }
 

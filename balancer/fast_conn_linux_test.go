@@ -192,7 +192,7 @@ func TestFastPathAnswerInTheLastMoment(t *testing.T) {
 	needsFastPath(t)
 	for name, end := range map[string]func(*upstream.LoopPool, *upstream.Conn){
 		"its time is over":  func(_ *upstream.LoopPool, w *upstream.Conn) { w.Ready(&w.Sock, eventloop.Expired) },
-		"its comet is left": func(p *upstream.LoopPool, _ *upstream.Conn) { p.Fail(upstream.Drained, true) },
+		"its comet is left": func(p *upstream.LoopPool, _ *upstream.Conn) { p.InterruptPolls() },
 	} {
 		asked := make(chan net.Conn, 10)
 		b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {

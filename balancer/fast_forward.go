@@ -115,7 +115,8 @@ func (c *fastConn) abandonRequest() {
 func (c *fastConn) sendToComet(rq *request) {
 	l := c.loop
 	c.cometConn = l.poolFor(backendOf(c.comet).pool).Conn()
-	c.cometConn.SendAsync(c, l.out, c.kind == recordPoll, rq.out.Wait, rq.conf.Limits.DialTimeout)
+	rq.out.Endures = rq.enduredOutage()
+	c.cometConn.SendAsync(c, l.out, &rq.out, rq.conf.Limits.DialTimeout)
 }
 
 // OnFailure is called when the comet gives no answer. The handler decides what to do next.

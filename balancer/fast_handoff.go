@@ -26,6 +26,7 @@ type handoff struct {
 	prior      *priorAttempt      // set if the request was already sent; cleared by takePriorAttempt
 	resumed    *parkedRequest     // set if the request was parked; cleared by takeWaitState
 	parked     *parkedRequest     // set if the request is to be parked on the fast path
+	takeOver   func()             // set if the connection is to become a tunnel; see takeOverConn
 	worker     *workerpool.Worker // the worker that serves the connection
 	idle       bool               // the connection is between requests
 }
@@ -33,10 +34,11 @@ type handoff struct {
 // priorAttempt is what became of a request on the fast path.
 type priorAttempt struct {
 	fleet.Decision
-	permit permit.Permit
-	id     headers.RequestID
-	began  time.Time
-	waited time.Duration
+	permit  permit.Permit
+	id      headers.RequestID
+	began   time.Time
+	waited  time.Duration
+	watched *handshakeWatch // nil unless it is an upgrade
 	// Either the request failed, or its answer has begun.
 	fail      *upstream.Failure
 	cometConn *upstream.Conn
@@ -65,10 +67,19 @@ func (h *handoff) readBuffered(c *clientConn, p []byte) (n int, ok bool, err err
 	return 0, false, nil
 }
 
+// repeatedSocket returns the WebSocket whose upgrade the request repeats, or nil.
+func (h *handoff) repeatedSocket() *webSocket {
+	if h == nil || h.resumed == nil {
+		return nil
+	}
+	return h.resumed.socket
+}
+
 // releasePriorAttempt releases the resources of a prior attempt that the handler never took over.
 func (h *handoff) releasePriorAttempt() {
 	if prior := h.prior; prior != nil {
 		prior.permit.Release()
+		prior.watched.End(fleet.HandshakeUnknown)
 		if prior.cometConn != nil {
 			prior.cometConn.Close()
 		}
@@ -83,16 +94,17 @@ func (h *handoff) releasePriorAttempt() {
 func (c *clientConn) Run(w *workerpool.Worker) {
 	h := c.handoff
 	h.worker = w
-	var conn net.Conn = c
-	if c.tls != nil {
-		conn = c.tls
-	}
-	_ = h.loop.b.httpServer.ServeConn(conn) // the error only says how the connection ended
+	_ = h.loop.b.httpServer.ServeConn(c.withTLS()) // the error only says how the connection ended
 	h.releasePriorAttempt()
 }
 
-// returnToLoop takes the connection back to its event loop.
+// returnToLoop takes the connection back to its event loop, for its next request or as a tunnel.
 func (c *clientConn) returnToLoop() error {
+	if takeOver := c.handoff.takeOver; takeOver != nil {
+		c.handoff = nil // If no loop takes the tunnel, its goroutines read from c.
+		takeOver()
+		return nil
+	}
 	s := c.toClientSocket()
 	s.slot = c.slot.retain()
 	if c.handoff.loop.adoptConn(s, true, c.handoff.parked) {
@@ -153,9 +165,9 @@ func (rq *request) tryPark(until time.Time, seen *fleet.Snapshot) bool {
 	return true
 }
 
-// returnParkedToLoop ends the handler for a parked request. No answer is sent, and the connection returns to
+// returnWithoutAnswer ends the handler for a request that is parked or opens a tunnel. No answer is sent, and the connection returns to
 // its event loop.
-func returnParkedToLoop(ctx *fasthttp.RequestCtx) {
+func returnWithoutAnswer(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Reset()
 	ctx.SetConnectionClose()
 	clientConnOf(ctx.Conn()).returningToLoop.Store(true)
@@ -163,10 +175,10 @@ func returnParkedToLoop(ctx *fasthttp.RequestCtx) {
 
 // takeWaitState returns the waiting state saved when the request was parked, or a new state if it was
 // not parked.
-func takeWaitState(ctx *fasthttp.RequestCtx) waitState {
+func takeWaitState(ctx *fasthttp.RequestCtx, arrived time.Time) waitState {
 	c := clientConnOf(ctx.Conn())
 	if c == nil || c.handoff == nil || c.handoff.resumed == nil {
-		return waitState{arrived: ctx.Time()}
+		return waitState{arrived: arrived}
 	}
 	p := c.handoff.resumed
 	c.handoff.resumed = nil

@@ -105,6 +105,11 @@ func (l *fastLoop) closeMatching(which func(*fastConn) bool) {
 
 // submitToServer gives a connection to the server, for the request that has begun on it.
 func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
+	l.submitToWorker(l.newClientConn(s, h), exitNone)
+}
+
+// newClientConn counts a connection among those of the server, and returns it in the form that the handler needs.
+func (l *fastLoop) newClientConn(s clientSocket, h *handoff) *clientConn {
 	h.loop, h.rawRequest = l, h.unread
 	c := newClientConn(s.Conn, l.b.clients)
 	c.proxiedAddr = s.proxiedAddr
@@ -118,8 +123,16 @@ func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
 	c.sentData.Store(len(h.unread) > 0)
 	c.idleSince.Store(time.Now().UnixNano()) // until there is a whole request
 	l.b.clients.add(c)
+	return c
+}
+
+// submitToWorker has a goroutine serve a request. why is exitNone if the request has not been on the fast path.
+func (l *fastLoop) submitToWorker(c *clientConn, why exitReason) {
+	if why != exitNone {
+		l.path.metrics.exits[why].Inc()
+	}
 	if !l.path.workers.Submit(c) {
-		h.releasePriorAttempt()
+		c.handoff.releasePriorAttempt()
 		c.Close()
 	}
 }

@@ -127,9 +127,7 @@ func (fp *fastPath) len() int {
 func (fp *fastPath) interruptRequests(u *upstream.Pool, outage upstream.Outage, gone bool) {
 	fp.postToLoops(func(l *fastLoop) {
 		if p := l.pools[u]; p != nil {
-			p.CloseIdle()
-			onlyPolls := outage == upstream.OutOfService // as in request.enduredOutage
-			p.Fail(upstream.Down, onlyPolls)
+			p.Interrupt(outage)
 			if gone {
 				p.Closed = true
 				delete(l.pools, u)

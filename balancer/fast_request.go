@@ -22,7 +22,7 @@ const (
 	exitNone exitReason = iota
 	// exitUnfinished: the request is incomplete, and also stays.
 	exitUnfinished
-	// exitOther: the request is unusual: an application request, an upgrade, a GET, a chunked body.
+	// exitOther: the request is unusual: an application request, a GET, a chunked body, or an upgrade that the loop cannot serve.
 	exitOther
 	// exitPipelined: another request follows immediately.
 	exitPipelined
@@ -71,6 +71,7 @@ const maxFastBody = 16 << 10
 
 var (
 	postLine = []byte("POST /")
+	getLine  = []byte("GET /")
 	headEnd  = []byte("\r\n\r\n")
 )
 
@@ -80,7 +81,7 @@ func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS,
 	defer panicguard.Mark()
 	conf := l.b.snapshot()
 	rq.conf = conf
-	if conf.TLS.RedirectPort != 0 && secure == nil {
+	if conf.mayRedirect(secure != nil) {
 		return nil, exitOther
 	}
 	if n := min(len(data), len(postLine)); !bytes.Equal(data[:n], postLine[:n]) {
@@ -98,15 +99,12 @@ func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS,
 	}
 	end += len(headEnd)
 	h := &l.header
-	l.input.Reset(data[:end])
-	l.br.Reset(&l.input)
-	if h.Read(l.br) != nil || l.input.Len()+l.br.Buffered() > 0 {
+	if !l.readPlainHead(h, data[:end], conf) {
 		return nil, exitOther
 	}
 	length := h.ContentLength()
 	switch {
-	case !h.IsPost(), !h.IsHTTP11(), framing.WantsClose(h), headers.Malformed(h) != "", length < 0,
-		len(h.Peek(fasthttp.HeaderExpect)) > 0, !isPlainHost(h.Host()), !isUnderPath(h, conf.Path), framing.IsForm(h):
+	case !h.IsPost(), length < 0, framing.IsForm(h):
 		return nil, exitOther
 	case length > maxFastBody, length > conf.Limits.MaxBody:
 		return nil, exitLarge
@@ -147,6 +145,19 @@ func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS,
 		return nil, exitOther // it may be for the API, whose path may also lie below the Bayeux path
 	}
 	return body, exitNone
+}
+
+// readPlainHead parses a whole head into h. It reports whether that is for the Bayeux path, and has nothing that the server or
+// the handler would refuse or treat specially.
+func (l *fastLoop) readPlainHead(h *fasthttp.RequestHeader, head []byte, conf *configSnapshot) bool {
+	l.input.Reset(head)
+	l.br.Reset(&l.input)
+	if h.Read(l.br) != nil || l.input.Len()+l.br.Buffered() > 0 {
+		return false
+	}
+	isWellFormed := h.IsHTTP11() && headers.Malformed(h) == "" && isPlainHost(h.Host())
+	asksForMore := framing.WantsClose(h) || len(h.Peek(fasthttp.HeaderExpect)) > 0
+	return isWellFormed && !asksForMore && isUnderPath(h, conf.Path)
 }
 
 // isPlainHost reports whether host is simple enough that no URL parser would object to it.

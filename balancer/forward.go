@@ -28,6 +28,7 @@ type request struct {
 	messages      []bayeux.Message // nil when there are none to be answered one by one
 	callback      string           // the JSONP callback; empty for JSON
 	subscribes    bool             // a message is a subscribe
+	isUnderPath   bool             // it is for the Bayeux path
 	preflight     bool             // a CORS preflight of the Bayeux path
 	idempotency   idempotency
 	head          headers.Request
@@ -81,13 +82,13 @@ const maxCometsTried = 4
 //  4. delayRefusal holds back a refusal, and starts over if the fleet changes meanwhile.
 //
 // Steps 1, 2 and 4 may park the request, after which the handler runs again from its start (see waitOrPark).
+// An event loop calls them too, for an upgrade on the Bayeux path (fast_upgrade.go), so they must not block for one in any other way.
 func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	defer rq.out.Watcher.End()
 	defer rq.closeOriginalPoll()
 	defer rq.leavePauseWaiters()
 	defer b.endAdmission(rq)
-	rq.out.Endures = rq.enduredOutage()
-	b.warnAboutRequest(rq)
+	b.beginForwarding(rq)
 	for {
 		seen := b.fleet.Snapshot()
 		o := b.tryComets(rq, relay)
@@ -106,15 +107,26 @@ func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	}
 }
 
+// beginForwarding is called once the kind of a request is known.
+func (b *Balancer) beginForwarding(rq *request) {
+	rq.out.Endures = rq.enduredOutage()
+	b.warnAboutRequest(rq)
+}
+
+// throttleAndRoute returns the comet of a request's first attempt, which an event loop may already have made.
+func (b *Balancer) throttleAndRoute(rq *request) (fleet.Decision, *outcome) {
+	if rq.prior != nil {
+		return rq.prior.Decision, nil
+	}
+	if o := b.throttleRequest(rq); o != nil {
+		return fleet.Decision{}, o
+	}
+	return b.routeToSession(rq, trail{})
+}
+
 // tryComets sends a request to one comet after the other, until one answers it.
 func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
-	var d fleet.Decision
-	var o *outcome
-	if rq.prior != nil {
-		d = rq.prior.Decision
-	} else if o = b.throttleRequest(rq); o == nil {
-		d, o = b.routeToSession(rq, trail{})
-	}
+	d, o := b.throttleAndRoute(rq)
 	for tried := 0; o == nil && d.Comet != nil && tried < maxCometsTried+rq.searches; tried++ {
 		a := attempt{b: b, rq: rq, relay: relay, Decision: d}
 		v, fail := a.run()

@@ -35,24 +35,15 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 		a.rq.wait.leavePlace()
 		return a.judgeFailure(fail, time.Time{}), fail
 	}
-	if a.rq.auth != nil {
-		a.rq.auth.server = a.Comet
-	}
-	end := a.addToCometLoad()
-	a.prepareRequest(nil)
-	a.b.watchHandshake(a.rq, a.Decision)
+	end := a.begin()
 	fresh := a.rq.out.NeedsNewConn
 	for {
 		began, w, fail := a.send(fresh)
 		if fail == nil {
-			a.b.noteAnswerBegun(a.Comet, a.rq.rec.kind, a.Reason)
-			a.rq.rec.relayedFrom = a.Comet
-			fail = a.relay(w, a.Decision, end)
-			if fail == nil {
-				a.b.noteApplicationResponse(a.rq, a.Comet.Current())
-				a.b.protectLogin(a.rq, a.Comet)
-				return delivered, nil
-			}
+			fail = a.deliver(w, end)
+		}
+		if fail == nil {
+			return delivered, nil
 		}
 		a.reportFailure(fail)
 		a.rq.wait.aged = true
@@ -82,6 +73,29 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.resent++
 		}
 	}
+}
+
+// begin counts and builds a request that has its permit. The result is that of addToCometLoad.
+func (a *attempt) begin() (end func()) {
+	if a.rq.auth != nil {
+		a.rq.auth.server = a.Comet
+	}
+	end = a.addToCometLoad()
+	a.prepareRequest(nil)
+	a.b.watchHandshake(a.rq, a.Decision)
+	return end
+}
+
+// deliver relays the answer that has begun on w.
+func (a *attempt) deliver(w *upstream.Conn, end func()) *upstream.Failure {
+	a.b.noteAnswerBegun(a.Comet, a.rq.rec.kind, a.Reason)
+	a.rq.rec.relayedFrom = a.Comet
+	if fail := a.relay(w, a.Decision, end); fail != nil {
+		return fail
+	}
+	a.b.noteApplicationResponse(a.rq, a.Comet.Current())
+	a.b.protectLogin(a.rq, a.Comet)
+	return nil
 }
 
 // redialPause is the pause between failed dials to a comet.
@@ -180,15 +194,21 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 	if out.Held && a.b.isStopping() && rq.hasOnlyConnects() {
 		return began, nil, &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
 	}
-	a.addAgeHeader()
-	if a.isLongShot() {
-		out.Wait = min(out.Wait, max(rq.patienceLeft(), time.Second))
-	}
-	waited := a.b.countInFlight(a.Comet, out.Held)
+	waited := a.beginSend()
 	w, fail = backendOf(a.Comet).pool.RoundTrip(out, fresh, rq.conf.Limits.DialTimeout, a.abortReason)
 	waited()
 	rq.rec.waited = time.Since(began)
 	return began, w, fail
+}
+
+// beginSend is called right before each send, and counts the request as waiting for its answer until the result is called.
+func (a *attempt) beginSend() (waited func()) {
+	out := &a.rq.out
+	a.addAgeHeader()
+	if a.isLongShot() {
+		out.Wait = min(out.Wait, max(a.rq.patienceLeft(), time.Second))
+	}
+	return a.b.countInFlight(a.Comet, out.Held)
 }
 
 // isLongShot reports whether a new session is sent to a server whose checks get no response. Only the check may be broken,
@@ -279,11 +299,7 @@ func (a *attempt) findCometWithRoom() bool {
 	if !found && (rq.Rehandshake || canBeFoundByClientID) {
 		a.otherComet, found = a.b.fleet.PickOther(&rq.RoutingKeys, a.Decision)
 	}
-	if !found {
-		return false
-	}
-	other := backendOf(a.otherComet.Comet)
-	return other.permits.HasPortForSession() && !other.pool.IsShort()
+	return found && a.b.hasRoomForSession(a.otherComet.Comet)
 }
 
 // reportUnreachable is called when redialling has been given up. It makes the comet suspect, and reports whether the

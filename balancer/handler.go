@@ -42,13 +42,8 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 		trailers := headers.WatchTrailers(&ctx.Request.Header)
 		var detached *webSocket // whose upgrade this request repeats
 		if c := clientConnOf(ctx.Conn()); c != nil {
-			c.idleSince.Store(0)
-			if c.handoff != nil && c.handoff.resumed != nil {
-				detached = c.handoff.resumed.socket
-			}
-			if detached != nil {
-				c.movingSession.Store(new(detached.carried))
-			}
+			c.noteWholeRequest()
+			detached = c.handoff.repeatedSocket()
 		}
 		defer func() {
 			if r := recover(); r != nil {
@@ -116,10 +111,7 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	if body == nil && headers.HasContentLength(h) {
 		rq.head.Body = 0
 	}
-	under := isUnderPath(h, rq.conf.Path)
-	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
-	rq.Navigates = headers.Navigates(h)
-	rq.Endpoint = under && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // the application may lie below the path
+	under := rq.isUnderPath
 	switch {
 	case headers.IsUpgrade(h) && body != nil:
 		b.refuseRequest(ctx, reasonUpgradeBody, fasthttp.StatusBadRequest, "an upgrade request must not have a body\n")
@@ -141,22 +133,28 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 
 // newRequest gathers the facts by which any request is routed.
 func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
-	rq := &request{ctx: ctx, wait: takeWaitState(ctx)}
+	h := &ctx.Request.Header
+	rq := &request{ctx: ctx, prior: takePriorAttempt(ctx.Conn())}
+	arrived := ctx.Time()
+	if rq.prior != nil {
+		arrived = rq.prior.began
+	}
+	rq.wait = takeWaitState(ctx, arrived)
 	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordAppRequest}
-	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), peerOf(ctx), ctx.IsTLS())
-	rq.readAffinityAndRoute(&ctx.Request.Header)
-	if rq.conf.CometProxyProtocol != upstream.ProxyOff { // each address may cost a system call
+	rq.initFromHeader(h, b.snapshot(), peerOf(ctx), ctx.IsTLS())
+	rq.readAffinityAndRoute(h)
+	rq.isUnderPath = isUnderPath(h, rq.conf.Path)
+	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
+	rq.Navigates = headers.Navigates(h)
+	rq.Endpoint = rq.isUnderPath && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // the application may lie below the path
+	if rq.conf.CometProxyProtocol != upstream.ProxyOff {                                  // each address may cost a system call
 		rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
 	}
 	if c, ok := ctx.Conn().(*tlsConn); ok {
 		rq.head.Subject = c.subject
 	}
-	rq.prior = takePriorAttempt(ctx.Conn())
-	if rq.prior != nil {
-		rq.rec.began, rq.wait.arrived = rq.prior.began, rq.prior.began
-		if len(rq.prior.id.Bytes()) > 0 {
-			rq.head.ID = rq.prior.id // the ID already sent to the comet
-		}
+	if rq.prior != nil && len(rq.prior.id.Bytes()) > 0 {
+		rq.head.ID = rq.prior.id // the ID already sent to the comet
 	}
 	rq.out.Worker = workerOf(ctx.Conn())
 	b.applyConnAuth(rq)

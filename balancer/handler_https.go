@@ -13,7 +13,7 @@ import (
 // request. Requests that a trusted proxy received over https are not redirected.
 func (b *Balancer) redirectToHTTPS(ctx *fasthttp.RequestCtx) bool {
 	conf := b.snapshot()
-	if conf.TLS.RedirectPort == 0 || ctx.IsTLS() {
+	if !conf.mayRedirect(ctx.IsTLS()) {
 		return false
 	}
 	h := &ctx.Request.Header
@@ -72,3 +72,6 @@ func (t *TLS) strictTransport() string {
 	}
 	return "max-age=" + strconv.FormatInt(int64(t.HSTS/time.Second), 10)
 }
+
+// mayRedirect reports whether redirectToHTTPS may act on the requests of a connection.
+func (c *Config) mayRedirect(isTLS bool) bool { return c.TLS.RedirectPort != 0 && !isTLS }

@@ -65,6 +65,10 @@ func (w *handshakeWatch) takePlace() (place *concurrency.Place) {
 // watchHandshake begins to time a handshake, or an upgrade, which may fail in its place. A handshake that is batched with a
 // connect is left out, since the server may hold it.
 func (b *Balancer) watchHandshake(rq *request, d fleet.Decision) {
+	if rq.prior != nil {
+		rq.watched = rq.prior.watched
+		return
+	}
 	place := b.takePlace(rq, d)
 	if rq.Kind != fleet.KindBayeux || rq.out.Held || (!rq.Handshake && !rq.Upgrade) {
 		place.End(concurrency.Unknown)

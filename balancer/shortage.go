@@ -64,19 +64,25 @@ func (rq *request) beginsSession() bool {
 
 var errNoRoom = errors.New("the remaining connections are reserved for existing sessions")
 
-// checkRoomForSession returns a failure if a new session at c would take what existing ones need.
+// hasRoomForSession reports whether a new session at c leaves the ports and files that existing ones need.
+func (b *Balancer) hasRoomForSession(c *fleet.Comet) bool {
+	be := backendOf(c)
+	return be.permits.HasPortForSession() && b.hasFilesForSession() && !be.pool.IsShort()
+}
+
+// checkRoomForSession reports the shortage and returns a failure if there is no such room.
 func (b *Balancer) checkRoomForSession(c *fleet.Comet) *upstream.Failure {
 	be := backendOf(c)
 	switch {
+	case b.hasRoomForSession(c):
+		return nil
 	case !be.permits.HasPortForSession():
 		b.shortages.report(shortage.Ports, zap.String("comet", c.Name), zap.Int64("connections", be.permits.Conns()))
 		b.fleet.ReportFull(c, be.permits.Conns())
 	case !b.hasFilesForSession():
 		b.shortages.report(shortage.Files, zap.Int("connections", b.connLimiter.len()))
-	case be.pool.IsShort():
-		return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
 	default:
-		return nil
+		return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
 	}
 	be.pool.NoteShortage() // or newcomers would take the places of polls that a broadcast has just ended
 	return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}

@@ -72,6 +72,7 @@ func (b *Balancer) closeRemainingClients() {
 	b.fast.closeAll()
 	for _, c := range b.fleet.Snapshot().Comets {
 		backendOf(c).pool.Interrupt(upstream.Lost)
+		b.fast.interruptRequests(backendOf(c).pool, upstream.Lost, false)
 	}
 	// Sessions are ended only now, because the interruption would also hit the requests that end them.
 	b.deliveries.isTimeUp.Store(true)

@@ -33,7 +33,7 @@ func (c *fastConn) serveDetached() {
 	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
 		if s := c.detached; len(s.reattach.waitingFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
-			c.handOverSocket(s)
+			c.handToServer(exitReattach, s.repeatUpgrade(c.sock.TakeBack()))
 			return
 		}
 		p := c.loop.events.Scratch()

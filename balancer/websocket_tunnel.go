@@ -25,20 +25,7 @@ import (
 
 // serveUpgrade serves an upgrade to WebSocket, of the Bayeux path or another.
 func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPath bool) {
-	rq.Upgrade, rq.NoUserAgent = true, len(ctx.Request.Header.UserAgent()) == 0
-	if bayeuxPath {
-		rq.Kind = fleet.KindBayeux
-	}
-	rq.rec.kind = recordUpgrade
-	rq.idempotency = idempotent // no message has been sent yet
-	rq.head.Upgrade = true
-	rq.out.NeedsNewConn = true
-	rq.CanReattach = bayeuxPath && b.canReattachUpgrade(ctx)
-	rq.head.Readable = rq.CanReattach
-	if s := rq.wait.socket; s != nil {
-		rq.ClientID, rq.Rehandshake = s.targetSession, s.targetSession == ""
-		rq.head.Uncompressed = strings.HasSuffix(s.negotiated.Value(), "\n") // it has no extensions, and can get none now
-	}
+	b.prepareUpgrade(rq, bayeuxPath)
 	switch o := b.forwardRequest(rq, b.upgradeRelay(ctx, rq)); {
 	case o == nil:
 	case o.hangUp || !bayeuxPath:
@@ -46,6 +33,29 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	default:
 		b.answerUpgrade(ctx, rq, o)
 	}
+}
+
+// prepareUpgrade adds the facts by which an upgrade is routed and sent.
+func (b *Balancer) prepareUpgrade(rq *request, bayeuxPath bool) {
+	rq.Upgrade, rq.NoUserAgent = true, len(rq.ctx.Request.Header.UserAgent()) == 0
+	if bayeuxPath {
+		rq.Kind = fleet.KindBayeux
+	}
+	rq.rec.kind = recordUpgrade
+	rq.idempotency = idempotent // no message has been sent yet
+	rq.head.Upgrade = true
+	rq.out.NeedsNewConn = true
+	rq.CanReattach = bayeuxPath && b.canReattachUpgrade(rq.ctx)
+	rq.head.Readable = rq.CanReattach
+	if s := rq.wait.socket; s != nil {
+		rq.ClientID, rq.Rehandshake = s.targetSession, s.targetSession == ""
+		rq.head.Uncompressed = strings.HasSuffix(s.negotiated.Value(), "\n") // it has no extensions, and can get none now
+	}
+}
+
+// canUseUpgrade reports whether the head of a 101 suits the client. A repeated upgrade must negotiate what the first one did.
+func (rq *request) canUseUpgrade(head []byte) bool {
+	return rq.wait.socket == nil || rq.wait.socket.negotiated == negotiatedOptions(head)
 }
 
 // upgradeRelay relays the answer to an upgrade. A 101 opens a tunnel and is relayed as written, plus the
@@ -71,7 +81,7 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 			}
 			return fail
 		}
-		if s := rq.wait.socket; s != nil && s.negotiated != negotiatedOptions(head) {
+		if !rq.canUseUpgrade(head) {
 			putReader(br)
 			w.Close()
 			end()
@@ -98,10 +108,6 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 		return nil
 	}
 }
-
-// tunnelStartTimeout is how soon after an upgrade the tunnel must start. It is needed because fasthttp never hands
-// over a connection that breaks at that moment.
-const tunnelStartTimeout = 10 * time.Second
 
 // openTunnel takes over the client's connection. The tunnel is registered before it starts, so it is
 // shut even if the comet goes down in between.
@@ -136,13 +142,19 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	if outageOf(d.Comet.Current()) > rq.out.Endures {
 		t.CloseNow(tunnel.CometDown)
 	}
-	abandon := time.AfterFunc(tunnelStartTimeout, t.Abandon)
-	ctx.HijackSetNoResponse(true)
-	ctx.Hijack(func(conn net.Conn) {
-		if abandon.Stop() {
-			t.Start(b.loops, tunnel.Preamble{Answer: answer, Frames: frames, Early: readBuffered(conn)})
-		}
-	})
+	loop := b.loopForTunnel(client)
+	takeOverConn(ctx, func(early []byte) { t.Start(loop, tunnel.Preamble{Answer: answer, Frames: frames, Early: early}) }, t.Abandon)
+}
+
+// loopForTunnel returns the loop that a connection has come from, or else any loop, or nil if there are none.
+func (b *Balancer) loopForTunnel(c *clientConn) *eventloop.Loop {
+	switch {
+	case c != nil && c.handoff != nil:
+		return c.handoff.loop.events
+	case b.loops != nil:
+		return b.loops.Next()
+	}
+	return nil
 }
 
 // tunnelSides are the two connections of a tunnel that begins on w.
@@ -306,6 +318,8 @@ func plainTCP(conn net.Conn) eventloop.Conn {
 	switch c := conn.(type) {
 	case *net.TCPConn:
 		return c
+	case *eventloop.BareConn:
+		return c
 	case *clientConn:
 		socket, _ := c.tcpConn.(eventloop.Conn) // a simulated connection is none
 		return socket
@@ -319,32 +333,4 @@ func underlyingTCP(conn net.Conn) eventloop.Conn {
 		return underlyingTCP(layer.NetConn())
 	}
 	return plainTCP(conn)
-}
-
-// unwrapHijacked returns the connection underlying a hijacked one. fasthttp's wrapper holds the request reader,
-// whose buffer would otherwise live as long as the tunnel.
-func unwrapHijacked(conn net.Conn) net.Conn {
-	if h, ok := conn.(interface{ UnsafeConn() net.Conn }); ok {
-		return h.UnsafeConn()
-	}
-	return conn
-}
-
-// readBuffered returns the bytes that the wrapper of a hijacked connection has read beyond the request. A
-// deadline in the past prevents new reads from the socket.
-func readBuffered(conn net.Conn) []byte {
-	raw := unwrapHijacked(conn)
-	if raw == conn || raw.SetReadDeadline(upstream.PastDeadline) != nil {
-		return nil
-	}
-	defer raw.SetReadDeadline(time.Time{})
-	var all []byte
-	buf := make([]byte, 512)
-	for {
-		n, err := conn.Read(buf)
-		all = append(all, buf[:n]...)
-		if err != nil {
-			return all
-		}
-	}
 }

@@ -18,8 +18,11 @@ import (
 type BareConn struct {
 	mu sync.Mutex
 	// Guarded by mu.
-	fd                          int      // -1 once it is closed or in file
-	file                        *os.File // nil until it has had to wait
+	fd   int      // -1 once it is closed or in file
+	file *os.File // nil until it has had to wait
+	// watcher is the loop that it has left, as long as fd is still in that epoll set. The loop ignores its events, and can take
+	// it back with one system call.
+	watcher                     *Loop
 	readDeadline, writeDeadline time.Time
 	local, remote               net.Addr // nil until they are asked for
 }
@@ -30,7 +33,16 @@ func (s *Socket) ReleaseBare() *BareConn {
 	if s.loop == nil {
 		return nil
 	}
-	return &BareConn{fd: s.leaveLoop()}
+	watcher := s.loop
+	return &BareConn{fd: s.leaveLoop(), watcher: watcher}
+}
+
+// leaveWatcherLocked is called before anybody else waits for the descriptor.
+func (c *BareConn) leaveWatcherLocked() {
+	if c.watcher != nil {
+		c.watcher.unwatch(c.fd)
+		c.watcher = nil
+	}
 }
 
 // try makes one attempt at a read or write. If that would have to wait, it returns the file to wait with instead.
@@ -58,6 +70,7 @@ func (c *BareConn) try(deadline *time.Time, call func(fd int) (int, syscall.Errn
 // fileLocked gives the socket to Go's poller, unless that has it already.
 func (c *BareConn) fileLocked() (*os.File, error) {
 	if c.fd >= 0 {
+		c.leaveWatcherLocked()
 		c.file = os.NewFile(uintptr(c.fd), "tcp")
 		c.fd = -1
 		if err := errors.Join(c.file.SetReadDeadline(c.readDeadline), c.file.SetWriteDeadline(c.writeDeadline)); err != nil {

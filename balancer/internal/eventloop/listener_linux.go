@@ -13,6 +13,9 @@ type bareListener struct {
 	// Package net does not let others wait for a listener, so Accept waits for a duplicate of its descriptor.
 	duplicate *os.File
 	socket    syscall.RawConn
+	// areOptionsInherited is set once a connection has come with the TCP options of the listener. Those that were queued
+	// before this process got the socket do not, and in some sandboxes none does.
+	areOptionsInherited bool
 }
 
 // BareListener returns a listener whose connections are of the type [*BareConn], or else ln itself. Only closing the result
@@ -23,6 +26,9 @@ func BareListener(ln *net.TCPListener) net.Listener {
 		return ln
 	}
 	socket, err := duplicate.SyscallConn()
+	if err == nil {
+		err = socket.Control(setTCPOptions)
+	}
 	if err != nil {
 		duplicate.Close()
 		return ln
@@ -30,7 +36,7 @@ func BareListener(ln *net.TCPListener) net.Listener {
 	return &bareListener{TCPListener: ln, duplicate: duplicate, socket: socket}
 }
 
-// Accept implements [net.Listener].
+// Accept implements [net.Listener], for one goroutine at a time.
 func (l *bareListener) Accept() (net.Conn, error) {
 	conn := new(BareConn)
 	var errno syscall.Errno
@@ -44,8 +50,10 @@ func (l *bareListener) Accept() (net.Conn, error) {
 	case errno != 0:
 		return nil, netError("accept", os.NewSyscallError("accept4", errno))
 	}
-	// Options of the listener would not reach the connections that were queued before this process got the socket.
-	setTCPOptions(conn.fd)
+	l.areOptionsInherited = l.areOptionsInherited || hasTCPOptions(conn.fd)
+	if !l.areOptionsInherited {
+		setTCPOptions(uintptr(conn.fd))
+	}
 	return conn, nil
 }
 

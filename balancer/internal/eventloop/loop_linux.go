@@ -189,7 +189,9 @@ func (l *Loop) dispatch(e unix.EpollEvent) {
 			return
 		}
 		s.dialing = false
-		s.failure = socketError(s.fd)
+		if e.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0 {
+			s.failure = socketError(s.fd)
+		}
 		if s.failure != 0 {
 			s.handler.Ready(s, Hangup)
 			return
@@ -249,8 +251,8 @@ func (l *Loop) shutDown() {
 	l.reserve.close()
 }
 
-// register gives a socket a slot and adds it to the epoll set.
-func (l *Loop) register(s *Socket) error {
+// register gives a socket a slot and has epoll report its events there. operation adds or modifies its entry.
+func (l *Loop) register(s *Socket, operation int) error {
 	if n := len(l.free); n > 0 {
 		s.slot, l.free = l.free[n-1], l.free[:n-1]
 	} else {
@@ -263,12 +265,19 @@ func (l *Loop) register(s *Socket) error {
 		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | edgeTriggered,
 		Fd:     s.slot, Pad: s.generation,
 	}
-	if err := unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, s.fd, &ev); err != nil {
+	if err := unix.EpollCtl(l.epoll, operation, s.fd, &ev); err != nil {
 		l.free = append(l.free, s.slot)
 		return fmt.Errorf("epoll: %w", err)
 	}
 	l.slots[s.slot] = s
 	return nil
+}
+
+// unwatch removes a descriptor from the epoll set, unless the loop has ended. Any goroutine may call it.
+func (l *Loop) unwatch(fd int) {
+	if raw, err := l.file.SyscallConn(); err == nil {
+		_ = raw.Control(func(epoll uintptr) { _ = unix.EpollCtl(int(epoll), unix.EPOLL_CTL_DEL, fd, nil) })
+	}
 }
 
 const edgeTriggered = unix.EPOLLET & 0xffffffff

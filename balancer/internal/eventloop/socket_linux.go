@@ -59,7 +59,7 @@ func (l *Loop) Adopt(s *Socket, conn Conn, h Handler) error {
 		return fmt.Errorf("eventloop: adopt: %w", errors.Join(err, failed))
 	}
 	*s = Socket{loop: l, handler: h, fd: fd}
-	if err := l.register(s); err != nil {
+	if err := l.register(s, unix.EPOLL_CTL_ADD); err != nil {
 		unix.Close(fd)
 		s.loop = nil
 		return fmt.Errorf("eventloop: adopt: %w", err)
@@ -73,8 +73,16 @@ func (l *Loop) Adopt(s *Socket, conn Conn, h Handler) error {
 func (l *Loop) adoptBare(s *Socket, conn *BareConn, h Handler) bool {
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
+	if conn.fd < 0 {
+		return false
+	}
+	operation := unix.EPOLL_CTL_MOD // That also reports the events which the loop has ignored.
+	if conn.watcher != l {
+		conn.leaveWatcherLocked()
+		operation = unix.EPOLL_CTL_ADD
+	}
 	*s = Socket{loop: l, handler: h, fd: conn.fd}
-	if conn.fd < 0 || l.register(s) != nil {
+	if l.register(s, operation) != nil {
 		s.loop = nil
 		return false
 	}
@@ -100,13 +108,13 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 			return err
 		}
 	}
-	setTCPOptions(fd)
+	setTCPOptions(uintptr(fd))
 	if err := unix.Connect(fd, to); err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		unix.Close(fd)
 		return os.NewSyscallError("connect", err)
 	}
 	*s = Socket{loop: l, handler: h, fd: fd, dialing: true}
-	if err := l.register(s); err != nil {
+	if err := l.register(s, unix.EPOLL_CTL_ADD); err != nil {
 		unix.Close(fd)
 		s.loop = nil
 		return fmt.Errorf("eventloop: dial: %w", err)
@@ -280,6 +288,7 @@ func (s *Socket) Release() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	l := s.loop
+	l.unwatch(s.fd)
 	file := os.NewFile(uintptr(s.leaveLoop()), "")
 	conn, err := net.FileConn(file) // duplicates the descriptor
 	for isOutOfFiles(err) && l.reserve.release() {
@@ -293,9 +302,8 @@ func (s *Socket) Release() (net.Conn, error) {
 	return conn, nil
 }
 
-// leaveLoop closes the Socket, and returns its descriptor, which stays open.
+// leaveLoop closes the Socket, and returns its descriptor, which stays open and in the epoll set.
 func (s *Socket) leaveLoop() (fd int) {
-	_ = unix.EpollCtl(s.loop.epoll, unix.EPOLL_CTL_DEL, s.fd, nil) // cannot fail: the socket is registered
 	s.unregister()
 	fd = s.fd
 	s.fd = -1

@@ -90,21 +90,3 @@ func addrPortOf(raw *unix.RawSockaddrAny) netip.AddrPort {
 	}
 	return netip.AddrPortFrom(ip, port)
 }
-
-// The keep-alive settings of package net.
-const (
-	keepAliveSeconds = 15
-	keepAliveProbes  = 9
-)
-
-// setTCPOptions gives a socket the options that package net would. As there, a failure is no reason not to use the socket.
-func setTCPOptions(fd int) {
-	set := func(level, name uintptr, value int32) {
-		_, _, _ = syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), level, name, uintptr(unsafe.Pointer(&value)), unsafe.Sizeof(value), 0)
-	}
-	set(unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	set(unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveSeconds)
-	set(unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveSeconds)
-	set(unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes)
-	set(unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-}

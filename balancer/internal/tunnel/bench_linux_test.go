@@ -18,7 +18,7 @@ func startPlain(b *testing.B, loops *eventloop.Loops) (client, comet peer) {
 	Open(Sides{
 		Client: ours, Comet: theirs, ClientSocket: ours, CometSocket: theirs,
 		Release: func() {}, OnAdopted: func() func() { return func() {} },
-	}, time.Minute, o).Start(loops, Preamble{})
+	}, time.Minute, o).Start(loops.Next(), Preamble{})
 	b.Cleanup(func() { client.Close(); comet.Close(); <-o.ended })
 	return client, comet
 }

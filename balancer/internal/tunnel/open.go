@@ -53,13 +53,11 @@ func (o *Opening) Abandon() {
 // comet's answer to the upgrade, frames that followed it, and what the client sent early.
 type Preamble struct{ Answer, Frames, Early []byte }
 
-// Start runs the tunnel in one of the loops, or in goroutines if loops is nil or cannot take the
-// tunnel.
-func (o *Opening) Start(loops *eventloop.Loops, begun Preamble) {
-	if loops != nil && o.sides.ClientSocket != nil && o.sides.CometSocket != nil {
-		if l := loops.Next(); l.Post(func() { o.startIn(l, begun) }) {
-			return
-		}
+// Start runs the tunnel in a loop, or in goroutines if l is nil or cannot take the tunnel.
+func (o *Opening) Start(l *eventloop.Loop, begun Preamble) {
+	hasSockets := o.sides.ClientSocket != nil && o.sides.CometSocket != nil
+	if l != nil && hasSockets && l.Post(func() { o.startIn(l, begun) }) {
+		return
 	}
 	startGoroutines(o.Tunnel, o.sides.Client, o.sides.Comet, begun)
 }

@@ -65,7 +65,7 @@ func TestTunnelWithoutLoop(t *testing.T) { everyKind(t, testTunnelWithoutLoop) }
 func testTunnelWithoutLoop(t *testing.T, k kind) {
 	for _, loops := range []*eventloop.Loops{eventloop.New(1), nil} { // which nobody runs
 		o := k.openTunnel(t)
-		o.Start(loops, Preamble{Answer: []byte("answer")})
+		o.Start(loops.Next(), Preamble{Answer: []byte("answer")})
 		if _, ok := o.driver.(*goroutineDriver); !ok {
 			t.Error("the goroutines do not have it")
 		}
@@ -93,7 +93,7 @@ func testTunnelOfWhichALoopTakesHalf(t *testing.T, k kind) {
 		closed.Close()
 		o.sides.ClientSocket = closed
 		end(o.Tunnel)
-		o.Start(loops, Preamble{Answer: []byte("answer")})
+		o.Start(loops.Next(), Preamble{Answer: []byte("answer")})
 		o.expectBytes(t, []byte("answer"), wsframe.CloseFrame(wsframe.GoingAway))
 		o.client.Close()
 		o.comet.Close()
@@ -113,7 +113,7 @@ func TestTunnelKeepsTheTLSOfItsComet(t *testing.T) {
 	o.sides.Comet, o.sides.CometTLS = ours, ours
 	o.sides.ClientSocket, _ = testenv.TCPPair(t)
 	o.sides.ClientSocket.Close()
-	o.Start(startLoops(t), Preamble{})
+	o.Start(startLoops(t).Next(), Preamble{})
 	comet.Write(cometSays)
 	comet.Close()
 	o.expectBytes(t, cometSays, wsframe.CloseFrame(wsframe.Restart))

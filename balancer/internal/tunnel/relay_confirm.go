@@ -85,7 +85,7 @@ func (r *relay) reportCutOff() {
 
 // giveUpOnClient is called when the client takes no more messages, or is no longer waited for.
 func (r *relay) giveUpOnClient() {
-	if !r.confirmDelivery() {
+	if !r.isCutOff && !r.confirmDelivery() {
 		r.reportCutOff()
 	}
 }

@@ -207,10 +207,10 @@ func TestTunnelTurnIsBounded(t *testing.T) { everyKind(t, testTunnelTurnIsBounde
 // A panic in a parser ends its tunnel, and the loop goes on.
 func TestPanicEndsItsTunnel(t *testing.T) {
 	everyKind(t, func(t *testing.T, k kind) {
-		for name, loops := range map[string]*eventloop.Loops{"loop": startLoops(t), "goroutines": nil} {
+		for name, loop := range map[string]*eventloop.Loop{"loop": startLoops(t).Next(), "goroutines": nil} {
 			o := k.openTunnel(t)
 			o.sides.OnAdopted = func() func() { return o.sides.Release }
-			o.Start(loops, Preamble{})
+			o.Start(loop, Preamble{})
 			// The tunnel does not end within a frame of the comet's, however late the client's message comes.
 			begun := wsframetest.Frame(1, true, []byte("unfinished"), false)[:3]
 			o.comet.Write(begun)

@@ -81,10 +81,12 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TakeBuffered takes what awaitAnswer has read and nobody has taken yet.
+// TakeBuffered takes what awaitAnswer or an event loop has read and nobody has taken yet.
 func (c *Conn) TakeBuffered() []byte {
 	if c.first == nil {
-		return nil
+		ahead := c.ahead
+		c.ahead = nil
+		return ahead
 	}
 	p := append([]byte(nil), c.first.Bytes()[c.taken:]...)
 	c.first.Free()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -34,21 +35,21 @@ const (
 type looped struct {
 	Sock       eventloop.Socket
 	loopPool   *LoopPool
-	Client     AnswerHandler // nil: idle
-	prev, Next *Conn         // in the pool
+	Client     Receiver // nil: idle
+	prev, Next *Conn    // in the pool
 	dialled    *ResolvedAddr
 
 	Wait time.Duration // for the answer
 	// buf is what is left of the request to be written, or what has come of the answer.
 	buf      []byte
 	State    connState
-	released bool // half-closed by releasePoll; an answer may still be in flight
+	endures  Outage // as in Request
+	released bool   // half-closed by releasePoll; an answer may still be in flight
 }
 
-// AnswerHandler waits for the answer to a request that was sent by an event loop. One of its methods is called, once.
-type AnswerHandler interface {
-	// OnAnswer is called with a whole answer, as it came.
-	OnAnswer(a Answer, data []byte)
+// Receiver waits for the answer to a request that was sent by an event loop. It is an [AnswerHandler] or an [UpgradeHandler], and
+// is told one result.
+type Receiver interface {
 	// OnAnswerBegun is called when an answer begins that an event loop cannot handle. The answer must be read
 	// from w.
 	OnAnswerBegun(w *Conn)
@@ -58,10 +59,28 @@ type AnswerHandler interface {
 	Abort()
 }
 
-// SendAsync sends a request on an idle or new connection. held says that the comet may hold it, and wait limits
-// the time until the answer.
-func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialTimeout time.Duration) {
-	c.Client, c.held, c.Wait = h, held, wait
+// AnswerHandler is a Receiver that relays plain answers.
+type AnswerHandler interface {
+	Receiver
+	// OnAnswer is called with a whole answer, as it came.
+	OnAnswer(a Answer, data []byte)
+}
+
+// UpgradeHandler is a Receiver that opens a tunnel.
+type UpgradeHandler interface {
+	Receiver
+	// AcceptsSwitch is shown the head of a 101, and reports whether OnSwitch is to follow rather than OnAnswerBegun.
+	AcceptsSwitch(head []byte) bool
+	// OnSwitch gets a connection that is fit only for a tunnel. Reading the head from it does not block.
+	OnSwitch(w *Conn)
+}
+
+// SendAsync sends a request on an idle or new connection. Of terms, it uses only Wait, Held and Endures.
+func (c *Conn) SendAsync(h Receiver, request []byte, terms *Request, dialTimeout time.Duration) {
+	c.Client = h
+	c.Wait = terms.Wait
+	c.held = terms.Held
+	c.endures = terms.Endures
 	if c.State == ConnIdle {
 		c.beginRequest()
 		c.writeRequest(request)
@@ -262,6 +281,7 @@ func (c *Conn) readAnswer() {
 	}
 	data := p[:before+n]
 	a, err := ReadAnswer(data)
+	h, relaysAnswers := c.Client.(AnswerHandler)
 	switch {
 	case errors.Is(err, ErrPartial) && len(data) < MaxHead, a.Plain && len(data) < a.Head+a.Body:
 		if c.State != ConnReceiving {
@@ -277,14 +297,15 @@ func (c *Conn) readAnswer() {
 	case c.released && isEmptyPollEnd(a, err):
 		c.failRequest(Released, ErrInterrupted)
 		return
-	case !a.Plain, c.State == ConnSending:
+	case a.Status == http.StatusSwitchingProtocols && c.trySwitch(a, data):
+		return
+	case !a.Plain, !relaysAnswers, c.State == ConnSending:
 		c.spoiled = c.spoiled || c.State == ConnSending
 		if h := c.Client; c.leaveLoop(data) {
 			h.OnAnswerBegun(c)
 		}
 		return
 	}
-	h := c.Client
 	whole := len(data) == a.Head+a.Body
 	data = data[:a.Head+a.Body]
 	c.buf = nil
@@ -298,12 +319,25 @@ func (c *Conn) readAnswer() {
 	h.OnAnswer(a, data)
 }
 
+// trySwitch gives the connection to an UpgradeHandler that accepts the 101 in data, and reports whether it did.
+func (c *Conn) trySwitch(a Answer, data []byte) bool {
+	h, wantsTunnel := c.Client.(UpgradeHandler)
+	if !wantsTunnel || c.State == ConnSending || a.Head > MaxHead || !h.AcceptsSwitch(data[:a.Head]) {
+		return false
+	}
+	c.blocking = &blocking{Conn: c.Sock.ReleaseBare(), ahead: bytes.Clone(data)}
+	c.Client = nil
+	c.unlink()
+	h.OnSwitch(c)
+	return true
+}
+
 // failRequest ends the request without an answer.
 func (c *Conn) failRequest(why Stage, err error) {
 	c.reportFailure(c.closeWithFailure(&Failure{Stage: why, Err: err}))
 }
 
-// reportFailure reports a failure to the AnswerHandler.
+// reportFailure reports a failure to the Receiver.
 func (c *Conn) reportFailure(fail *Failure) {
 	h := c.Client
 	c.Client = nil
@@ -318,7 +352,7 @@ func (c *Conn) reportStillHeld() {
 }
 
 // leaveLoop hands the connection to a goroutine, along with ahead, the part of the answer already read. On
-// failure it notifies the AnswerHandler and returns false.
+// failure it notifies the Receiver and returns false.
 func (c *Conn) leaveLoop(ahead []byte) bool {
 	conn, err := c.Sock.Release()
 	c.unlink()

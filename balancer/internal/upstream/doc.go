@@ -8,8 +8,8 @@
 // which of its headers are passed on.
 //
 // Event loops have their own lock-free pools ([LoopPool]), whose connections are counted in the Pool.
-// Both use the same Conn type: in an event loop, [Conn.SendAsync] sends a request and reports the result to an
-// [AnswerHandler]. For both, conn.go decides how a request failed and whether the connection can be reused.
+// Both use the same Conn type: in an event loop, [Conn.SendAsync] sends a request and reports the result to a
+// [Receiver]. For both, conn.go decides how a request failed and whether the connection can be reused.
 //
 // A comet's host name is looked up for each connection, except in event loops, which dial the address that the name last
 // led to. If a lookup fails or is slow, the last known addresses are dialled. An address that refuses a connection is

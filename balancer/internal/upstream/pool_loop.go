@@ -25,6 +25,11 @@ func (p *LoopPool) Conn() *Conn {
 	if w := p.Take(); w != nil {
 		return w
 	}
+	return p.NewConn()
+}
+
+// NewConn is a connection that is yet to be made.
+func (p *LoopPool) NewConn() *Conn {
 	return &Conn{Pool: p.Pool, looped: looped{loopPool: p, State: connDialing}}
 }
 
@@ -99,11 +104,20 @@ func (p *LoopPool) CloseIdle() {
 	p.Idle, p.Known = p.Idle[:0], 0
 }
 
-// Fail fails the requests whose answers have not begun. If held is set, it fails only polls.
-func (p *LoopPool) Fail(why Stage, held bool) {
+// Interrupt is the counterpart of [Pool.Interrupt].
+func (p *LoopPool) Interrupt(o Outage) {
+	p.CloseIdle()
+	p.fail(Down, func(w *Conn) bool { return o > w.endures })
+}
+
+// InterruptPolls is the counterpart of [Pool.InterruptPolls].
+func (p *LoopPool) InterruptPolls() { p.fail(Drained, func(w *Conn) bool { return w.held }) }
+
+// fail fails the selected requests, unless their answers have begun.
+func (p *LoopPool) fail(why Stage, selects func(*Conn) bool) {
 	var waiting []*Conn // an answer that is read after all may change the list
 	for w := p.First; w != nil; w = w.Next {
-		if w.Client != nil && w.State != ConnReceiving && (w.held || !held) {
+		if w.Client != nil && w.State != ConnReceiving && selects(w) {
 			waiting = append(waiting, w)
 		}
 	}
