@@ -63,6 +63,9 @@ func (b *Balancer) awaitPlace(rq *request) (d fleet.Decision, ok bool) {
 	}
 	d = *w.reserved
 	w.reserved = nil
+	if !w.cancelled {
+		w.place.Insist()
+	}
 	switch {
 	case w.place.HasEnded():
 		w.place = nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"sync"
@@ -232,4 +233,35 @@ func TestWaitingHandshakesLeaveAServerThatDrains(t *testing.T) {
 		close(answer)
 		all.Wait()
 	})
+}
+
+// The window of a quick server is small, so a large crowd can outlast the longest wait although the server keeps up.
+func TestCrowdAtAQuickServerIsNotRefusedWhenItsWaitEnds(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	for name, w := range map[string]workload{
+		"handshakes over HTTP":     {},
+		"handshakes on WebSockets": {socketPercent: 100},
+		"upgrades":                 {socketPercent: 100, logsInOnUpgrade: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				server := &loginServer{running: t.Context(), onUpgrade: w.logsInOnUpgrade, takes: func() time.Duration { return 40 * time.Millisecond }}
+				cfg := crowdConfig()
+				cfg.HandshakeWait = 50 * time.Millisecond
+				cfg.Limits.RetryMin = 10 * time.Millisecond
+				cfg.Limits.RetryMax = 20 * time.Millisecond
+				b := startWithComets(t, cfg, newFakeComet(t, "a", server.ServeHTTP))
+				random := rand.New(rand.NewPCG(1, 2))
+				var crowd sync.WaitGroup
+				for range 100 {
+					c := w.newClient(t, b, random)
+					crowd.Go(func() { c.insist(t.Context(), handshakeMessage) })
+				}
+				crowd.Wait()
+				if refused := b.scrape("answered_total", "reason=server_busy"); refused > 0 {
+					t.Errorf("%v clients were refused, want none", refused)
+				}
+			})
+		})
+	}
 }

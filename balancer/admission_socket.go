@@ -132,6 +132,10 @@ func (w *socketWait) scheduleReview() {
 // Review implements tunnel.Wait.
 func (w *socketWait) Review(held []byte, mayLeave bool) (tunnel.Ruling, []byte) {
 	o := w.owner
+	isTimeUp := !time.Now().Before(w.refuseAt)
+	if isTimeUp {
+		w.place.Insist()
+	}
 	if w.mayPass() {
 		w.end()
 		o.watchHandshake(w.kind, w.place)
@@ -144,7 +148,7 @@ func (w *socketWait) Review(held []byte, mayLeave bool) (tunnel.Ruling, []byte) 
 		o.socket.leaveWithHandshake(held)
 		w.Cancel()
 		return tunnel.Leave, nil
-	case shouldLeave || !time.Now().Before(w.refuseAt):
+	case shouldLeave || isTimeUp:
 		w.Cancel()
 		return tunnel.Refuse, w.refuse(held)
 	}

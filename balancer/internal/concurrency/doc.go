@@ -7,7 +7,8 @@
 // because the requests that it has overtaken are not waiting in the server's queue. Users whose logins hang thus take up no room.
 //
 // The newest waiter goes first, because its client has the most patience left. Addresses that already hold places go after the
-// others and take turns, and none holds more than seven eighths of the places.
+// others and take turns, and none holds more than seven eighths of the places. A waiter whose time is up still gets a place
+// if the server has less than a second of work ([Place.Insist]).
 //
 // # The window
 //

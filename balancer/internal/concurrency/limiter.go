@@ -9,6 +9,8 @@ import (
 const (
 	// deadline is how long a request holds its place without a reply. CometD's clients have given up by then.
 	deadline = 10 * time.Second
+	// promptReply is the least patience that a client has left when its request has waited as long as it may.
+	promptReply = time.Second
 	// reviewInterval is how often a queue is checked for the places that the passing of time frees or adds.
 	reviewInterval = 50 * time.Millisecond
 )

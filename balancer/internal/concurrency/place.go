@@ -72,6 +72,23 @@ func (p *Place) Notify(wake func()) {
 	}
 }
 
+// Insist is called when a request can wait no longer. It gets its place beyond the window if the server is likely to reply within
+// promptReply all the same, because a refusal would then protect nothing.
+func (p *Place) Insist() {
+	if p == nil {
+		return
+	}
+	l := p.limiter
+	now := l.lock()
+	defer l.unlock(now)
+	isAccepting := now.Sub(l.window.acceptedAt) <= silenceTime
+	hasLittleWork := float64(l.held.Len()) < l.pace.perSecond()*promptReply.Seconds()
+	if p.state == waiting && isAccepting && hasLittleWork {
+		l.leaveQueue(p)
+		l.hold(p, now)
+	}
+}
+
 // End frees the place or withdraws it from the queue. Only the first call counts.
 func (p *Place) End(result Result) {
 	if p == nil {
