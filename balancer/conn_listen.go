@@ -49,6 +49,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 	if handler != nil || !loops {
 		fast = nil
 	}
+	b.hasOwnHandler = handler != nil
 	if handler == nil {
 		handler = b.Handler
 	}

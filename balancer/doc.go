@@ -141,8 +141,11 @@
 // handler, too, and returns to its event loop after the answer. The fast path is part of [Balancer.Serve]; with
 // [Balancer.ServeHandler] and a handler of your own, it is not used.
 //
+// An event loop also opens the WebSockets of the Bayeux path. It has no code of its own for that, but calls the handler's steps
+// (fast_upgrade.go).
+//
 // A request that cannot be served yet, such as a handshake while there is no comet, returns to the fast path once the
-// handler has found that out, and waits there (fast_handoff.go). The clients of a dead comet skip that first visit (fast_return.go).
+// handler has found that out, and waits there (fast_handoff.go). The polling clients of a dead comet skip that first visit (fast_return.go).
 //
 // A poll on the fast path takes two sockets, about half a kilobyte, and a copy of its request in case it has to be
 // repeated. The fast path keeps the order of an answer's headers. In answers through the handler, the headers that fasthttp

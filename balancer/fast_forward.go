@@ -210,7 +210,7 @@ func withHeader(answer []byte, body int, name, value string) []byte {
 	return append(out, answer[head:]...)
 }
 
-// hasHeader tells whether the head of an answer has a header.
+// hasHeader tells whether the head of a request or an answer has a header.
 func hasHeader(head []byte, name string) bool {
 	for line := range bytes.Lines(head) {
 		if len(line) > len(name) && line[len(name)] == ':' && strings.EqualFold(string(line[:len(name)]), name) {

@@ -33,7 +33,8 @@ func (l *fastLoop) serveUpgrade(c *clientConn) (isTaken bool) {
 	h := c.handoff
 	s := h.repeatedSocket()
 	maySearch := s != nil && s.targetSession != "" // The search for a session blocks.
-	if !bytes.HasPrefix(h.rawRequest, getLine) || h.timedOut || maySearch || l.stopping || c.slot.hasAuth() {
+	needsHandler := l.b.hasOwnHandler || l.stopping || h.timedOut || c.slot.hasAuth()
+	if !bytes.HasPrefix(h.rawRequest, getLine) || maySearch || needsHandler {
 		return false
 	}
 	defer panicguard.RecoverMarked(func(p *panicguard.Panic) {
@@ -59,9 +60,7 @@ func (l *fastLoop) parseUpgrade(c *clientConn) *fasthttp.RequestCtx {
 	conf := l.b.snapshot()
 	data := c.handoff.rawRequest
 	end := bytes.Index(data, headEnd)
-	// The path is checked here only so that application requests are not parsed twice.
-	mayBeUpgrade := end > 0 && bytes.HasPrefix(data[len("GET "):], []byte(conf.Path))
-	if !mayBeUpgrade || conf.mayRedirect(c.tls != nil) {
+	if end < 0 || !hasHeader(data[:end], fasthttp.HeaderUpgrade) || conf.mayRedirect(c.tls != nil) {
 		return nil
 	}
 	ctx := upgradeContexts.Get().(*fasthttp.RequestCtx)

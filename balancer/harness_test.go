@@ -24,6 +24,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -139,7 +140,7 @@ func startBalancer(t *testing.T, b *Balancer) *testBalancer {
 // startAt starts a balancer with one listener.
 func startAt(t *testing.T, b *Balancer, secure bool) *testBalancer {
 	t.Helper()
-	return startOn(t, b, Listener{Listener: testenv.Listen(t), TLS: secure})
+	return startOn(t, b, Listener{Listener: accept.MarkExclusive(testenv.Listen(t)), TLS: secure})
 }
 
 func startOn(t *testing.T, b *Balancer, ln Listener) *testBalancer {

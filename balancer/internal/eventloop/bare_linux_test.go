@@ -3,6 +3,7 @@ package eventloop
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -108,6 +109,22 @@ func TestClosingABareConnEndsItsRead(t *testing.T) {
 		}
 		if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) {
 			t.Errorf("the other side gets %v, want a reset", err)
+		}
+	})
+}
+
+// A socket that stayed in the epoll set of its former loop would wake that loop for each of its events.
+func TestBareConnLeavesTheEpollSetOfItsFormerLoop(t *testing.T) {
+	beforeAndAfterWaiting(t, func(t *testing.T, former *Loop, _ *net.TCPConn, bare *BareConn) {
+		next, _ := startLoop(t)
+		do(t, next, func() {
+			if err := next.Adopt(new(Socket), bare, new(echo)); err != nil {
+				t.Error(err)
+			}
+		})
+		entries, err := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", former.epoll))
+		if n := bytes.Count(entries, []byte("tfd:")); n != 1 {
+			t.Errorf("the former loop watches %d descriptors (%v), want only its waker", n, err)
 		}
 	})
 }

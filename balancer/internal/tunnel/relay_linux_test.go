@@ -226,7 +226,7 @@ func TestPanicEndsItsTunnel(t *testing.T) {
 			if n := o.owner.(*owner).panics.Load(); n != 1 || o.released != 1 {
 				t.Errorf("%s: %d panics were reported, and the comet's connection was given up %d times", name, n, o.released)
 			}
-			if loops != nil && !loops.Next().Post(func() {}) {
+			if loop != nil && !loop.Post(func() {}) {
 				t.Error("the loop has ended")
 			}
 		}
