@@ -314,7 +314,9 @@ func (b *Balancer) admitReattachedSocket(rq *request, d fleet.Decision, seen *fl
 func (b *Balancer) throttleRequest(rq *request) *outcome {
 	if o := rq.wait.refusal; o != nil { // it has already waited in its event loop
 		rq.wait.refusal = nil
-		return &outcome{why: o.why, reply: o.reply, retryAfter: o.retryAfter}
+		due := *o
+		due.retryable = false
+		return &due
 	}
 	if rq.out.Held && b.endedSessions.Take(rq.ClientID) {
 		return &outcome{why: ReasonEnded, reply: reply.SessionLost, sessionLost: true}

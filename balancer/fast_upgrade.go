@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"bytes"
+	"cmp"
 	"sync"
 	"time"
 
@@ -34,12 +35,13 @@ func (l *fastLoop) serveUpgrade(c *clientConn) (isTaken bool) {
 	s := h.repeatedSocket()
 	maySearch := s != nil && s.targetSession != "" // The search for a session blocks.
 	needsHandler := l.b.hasOwnHandler || l.stopping || h.timedOut || c.slot.hasAuth()
-	if !bytes.HasPrefix(h.rawRequest, getLine) || maySearch || needsHandler {
+	mayBeUpgrade := bytes.HasPrefix(h.rawRequest, getLine) && hasHeader(h.rawRequest, fasthttp.HeaderUpgrade)
+	if !mayBeUpgrade || maySearch || needsHandler {
 		return false
 	}
+	u := &loopUpgrade{loop: l, client: c}
 	defer panicguard.RecoverMarked(func(p *panicguard.Panic) {
-		l.b.panics.report(p)
-		c.forceClose()
+		u.handlePanic(p)
 		isTaken = true
 	})
 	ctx := l.parseUpgrade(c)
@@ -50,7 +52,6 @@ func (l *fastLoop) serveUpgrade(c *clientConn) (isTaken bool) {
 		h.resumed = &parkedRequest{waitState: waitState{arrived: l.events.Now()}}
 	}
 	c.noteWholeRequest()
-	u := &loopUpgrade{loop: l, client: c}
 	return u.admitAndSend(ctx)
 }
 
@@ -60,7 +61,7 @@ func (l *fastLoop) parseUpgrade(c *clientConn) *fasthttp.RequestCtx {
 	conf := l.b.snapshot()
 	data := c.handoff.rawRequest
 	end := bytes.Index(data, headEnd)
-	if end < 0 || !hasHeader(data[:end], fasthttp.HeaderUpgrade) || conf.mayRedirect(c.tls != nil) {
+	if end < 0 || conf.mayRedirect(c.tls != nil) {
 		return nil
 	}
 	ctx := upgradeContexts.Get().(*fasthttp.RequestCtx)
@@ -101,7 +102,7 @@ func (u *loopUpgrade) admitAndSend(ctx *fasthttp.RequestCtx) bool {
 		u.finish()
 		return true
 	case u.Comet == nil:
-		rq.wait.refusal = refusal
+		rq.wait.refusal = cmp.Or(refusal, outcomeOfDecision(u.Decision))
 	case u.takePermit():
 		u.sendAsync()
 		return true
@@ -135,6 +136,11 @@ func (u *loopUpgrade) AcceptsSwitch(head []byte) bool { return u.rq.canUseUpgrad
 
 // OnSwitch implements upstream.UpgradeHandler.
 func (u *loopUpgrade) OnSwitch(w *upstream.Conn) {
+	defer panicguard.RecoverMarked(func(p *panicguard.Panic) {
+		w.Close()
+		u.handlePanic(p)
+	})
+	defer panicguard.Mark()
 	u.rq.rec.waited = time.Since(u.sentAt)
 	if fail := u.deliver(w, u.endLoad); fail != nil {
 		u.OnFailure(fail)
@@ -161,6 +167,15 @@ func (u *loopUpgrade) OnFailure(fail *upstream.Failure) {
 func (u *loopUpgrade) Abort() {
 	u.endAttempt()
 	u.client.handoff.releasePriorAttempt()
+	u.client.forceClose()
+}
+
+// handlePanic fails only this request, as guardHandler does.
+func (u *loopUpgrade) handlePanic(p *panicguard.Panic) {
+	u.loop.b.panics.report(p)
+	if u.rq != nil {
+		u.b.endAdmission(u.rq)
+	}
 	u.client.forceClose()
 }
 

@@ -146,9 +146,15 @@ func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 		}
 		b.metrics.reroutes.WithLabelValues(fail.Stage.String()).Inc()
 	}
-	switch {
-	case o != nil:
+	if o != nil {
 		return o
+	}
+	return outcomeOfDecision(d)
+}
+
+// outcomeOfDecision returns the outcome of a request that is not sent where its last decision leads.
+func outcomeOfDecision(d fleet.Decision) *outcome {
+	switch {
 	case d.Owner != nil:
 		return &outcome{why: d.Reason, reply: reply.SessionLost, sessionLost: true}
 	case d.Comet != nil: // one comet after the other has failed
@@ -188,7 +194,7 @@ func (b *Balancer) awaitComet(rq *request) fleet.Decision {
 		seen := b.fleet.Snapshot()
 		reserved := rq.wait.reserved
 		rq.wait.reserved = nil
-		if reserved != nil && reserved.Comet.GetsSessions() && !seen.HasBetter(reserved.Comet) {
+		if reserved != nil && reserved.Comet.GetsSessions() && (reserved.IsTrial || !seen.HasBetter(reserved.Comet)) {
 			return *reserved
 		}
 		why, admitted := b.admitNewSession(rq)

@@ -24,6 +24,7 @@ type Limiter struct {
 	clients map[uint64]*client // those that hold a place or wait for one
 	turns   list.List          // of *client: those that wait, in the order of their turns
 	held    list.List          // of *Place, oldest first
+	extra   int                // of those, the ones beyond the window
 	waiting int
 	timer   *time.Timer // runs while somebody waits
 	wakeUps []func()    // to be called after unlocking
@@ -129,7 +130,7 @@ func (l *Limiter) review() {
 
 func (l *Limiter) admitWaiters(now time.Time) {
 	places := l.window.places()
-	for l.held.Len() < places {
+	for l.held.Len()-l.extra < places {
 		turn := l.turns.Front()
 		if turn != nil && turn.Value.(*client).hasShareOf(places) {
 			turn = turn.Next() // While places are free, only one address can have its share.
@@ -193,7 +194,11 @@ func (l *Limiter) hold(p *Place, now time.Time) {
 	p.began = now
 	p.at = l.held.PushBack(p)
 	p.inProgress = l.held.Len()
-	p.client.held++
+	if p.isExtra {
+		l.extra++
+	} else {
+		p.client.held++
+	}
 }
 
 // release frees a place or withdraws it from the queue, and leaves it in the state to.
@@ -206,6 +211,10 @@ func (l *Limiter) release(p *Place, to state) {
 		l.leaveQueue(p)
 	case held:
 		l.held.Remove(p.at)
+		if p.isExtra {
+			l.extra--
+			return
+		}
 		c.held--
 	case writtenOff, ended:
 		return

@@ -67,7 +67,7 @@ func run(t *testing.T, test func(*testing.T, *Limiter)) {
 		l := new(Limiter)
 		test(t, l)
 		time.Sleep(2 * deadline)
-		if s := l.Status(); s.Held+s.Waiting+len(l.clients)+l.turns.Len() > 0 || l.timer != nil {
+		if s := l.Status(); s.Held+s.Waiting+len(l.clients)+l.turns.Len() > 0 || l.extra != 0 || l.timer != nil {
 			t.Errorf("at the end: %+v, %d clients", s, len(l.clients))
 		}
 	})

@@ -40,6 +40,8 @@ type Place struct {
 	began time.Time
 	// inProgress counts the places that were held when it began, including its own.
 	inProgress int
+	// isExtra is set by Insist. Such a place counts against neither the window nor its address, so it keeps nobody out if it hangs.
+	isExtra bool
 }
 
 // IsWaiting reports whether the place is still in the queue.
@@ -84,7 +86,8 @@ func (p *Place) Insist() {
 	isAccepting := now.Sub(l.window.acceptedAt) <= silenceTime
 	hasLittleWork := float64(l.held.Len()) < l.pace.perSecond()*promptReply.Seconds()
 	if p.state == waiting && isAccepting && hasLittleWork {
-		l.leaveQueue(p)
+		l.release(p, ended)
+		p.isExtra = true
 		l.hold(p, now)
 	}
 }

@@ -37,3 +37,15 @@ func TestInsistingGetsASecondOfWorkIn(t *testing.T) {
 		})
 	}
 }
+
+func TestHangingLoginsThatHaveInsistedKeepNobodyOut(t *testing.T) {
+	run(t, func(t *testing.T, l *Limiter) {
+		newServer(1, 5*time.Millisecond).serve(l.Reserve(0))
+		for range 1000 {
+			l.Reserve(1).Insist()
+		}
+		if l.Reserve(2).IsWaiting() {
+			t.Errorf("another address has to wait: %+v", l.Status())
+		}
+	})
+}
