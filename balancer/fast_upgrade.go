@@ -159,12 +159,17 @@ func (u *loopUpgrade) OnAnswerBegun(w *upstream.Conn) {
 
 // OnFailure implements upstream.Receiver.
 func (u *loopUpgrade) OnFailure(fail *upstream.Failure) {
+	if u.rq.isCutOff() {
+		u.Abort()
+		return
+	}
 	u.endAttempt().fail = fail
 	u.loop.submitToWorker(u.client, exitFailed)
 }
 
 // Abort implements upstream.Receiver.
 func (u *loopUpgrade) Abort() {
+	u.b.recordOwnAnswer(u.rq, ReasonStopping, byNobody)
 	u.endAttempt()
 	u.client.handoff.releasePriorAttempt()
 	u.client.forceClose()

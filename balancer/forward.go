@@ -292,3 +292,9 @@ func (rq *request) connSlot() *connSlot {
 	}
 	return nil
 }
+
+// isCutOff reports whether the balancer has closed the client's connection, as it does when the stop time is over.
+func (rq *request) isCutOff() bool {
+	c := clientConnOf(rq.ctx.Conn())
+	return c != nil && c.forceClosed.Load()
+}

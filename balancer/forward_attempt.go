@@ -188,7 +188,8 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 		return before.began, before.cometConn, before.fail
 	}
 	began = time.Now()
-	if out.Held && out.Watcher.ClientGone() { // requests other than polls are sent anyway
+	isAbandonedPoll := out.Held && out.Watcher.ClientGone() // other requests are sent even if their client has hung up
+	if isAbandonedPoll || rq.isCutOff() {
 		return began, nil, &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrInterrupted}
 	}
 	if out.Held && a.b.isStopping() && rq.hasOnlyConnects() {
@@ -220,7 +221,7 @@ func (a *attempt) isLongShot() bool {
 // abortReason returns the reason to stop waiting for the answer, or nil to keep waiting.
 func (a *attempt) abortReason() *upstream.Failure {
 	switch out := &a.rq.out; {
-	case out.Watcher.ClientGone():
+	case out.Watcher.ClientGone(), a.rq.isCutOff():
 		return &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrInterrupted}
 	case outageOf(a.Comet.Current()) > out.Endures:
 		return &upstream.Failure{Stage: upstream.Down, Err: upstream.ErrInterrupted}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
@@ -28,7 +30,7 @@ func TestAttemptJudgesFailures(t *testing.T) {
 		b := runBalancer(t, quickConfig(), gossipOf(a, other))
 		begin := time.Now()
 		attempt := func(change func(*request)) *attempt {
-			rq := &request{conf: b.snapshot(), idempotency: idempotent}
+			rq := &request{ctx: new(fasthttp.RequestCtx), conf: b.snapshot(), idempotency: idempotent}
 			rq.out.Wait = time.Hour
 			change(rq)
 			return &attempt{b: b.Balancer, rq: rq, Decision: fleet.Decision{Comet: b.comet(a)}}
@@ -69,10 +71,10 @@ func TestAttemptAbortReason(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
 		b := runBalancer(t, quickConfig(), gossipOf(a, other))
-		publish := attempt{b: b.Balancer, rq: &request{}, Decision: fleet.Decision{Comet: b.comet(other)}}
-		poll := attempt{b: b.Balancer, rq: &request{}, Decision: fleet.Decision{Comet: b.comet(other)}}
+		publish := attempt{b: b.Balancer, rq: &request{ctx: new(fasthttp.RequestCtx)}, Decision: fleet.Decision{Comet: b.comet(other)}}
+		poll := attempt{b: b.Balancer, rq: &request{ctx: new(fasthttp.RequestCtx)}, Decision: fleet.Decision{Comet: b.comet(other)}}
 		poll.rq.out.Held = true
-		lost := attempt{b: b.Balancer, rq: &request{}, Decision: fleet.Decision{Comet: b.comet(a)}}
+		lost := attempt{b: b.Balancer, rq: &request{ctx: new(fasthttp.RequestCtx)}, Decision: fleet.Decision{Comet: b.comet(a)}}
 		none := upstream.Stage(upstream.NumStages)
 		why := func(a *attempt) upstream.Stage {
 			if fail := a.abortReason(); fail != nil {
@@ -103,7 +105,7 @@ func TestAttemptAfterHangup(t *testing.T) {
 		left := make(chan struct{})
 		close(left)
 		for _, held := range []bool{true, false} {
-			rq := &request{conf: b.snapshot()}
+			rq := &request{ctx: new(fasthttp.RequestCtx), conf: b.snapshot()}
 			rq.out = upstream.Request{
 				Head: []byte("POST /cometd HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n"), Wait: time.Minute, Held: held,
 				Watcher: &upstream.HangupWatcher{Gone: left},

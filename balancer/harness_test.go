@@ -186,10 +186,12 @@ func (r *testBalancer) mustBeEmpty() {
 	r.until("no connection or slot is left", func() bool { return r.fast.len() == 0 && r.connLimiter.len() == 0 })
 	for _, c := range r.fleet.Snapshot().Comets {
 		at := backendOf(c)
-		for _, s := range []concurrency.Status{at.handshakes.Status(), at.upgrades.Status(), at.cookieUpgrades.Status()} {
-			if s.Held+s.Waiting > 0 {
-				r.t.Errorf("places are left at %s: %+v", c.Name, s)
-			}
+		for _, limiter := range []*concurrency.Limiter{&at.handshakes, &at.upgrades, &at.cookieUpgrades} {
+			// A handler that was cut off may still be returning. A place that has leaked lasts for 10 s.
+			testenv.Until(r.t, 2*time.Second, "no place is left at "+c.Name, func() bool {
+				s := limiter.Status()
+				return s.Held+s.Waiting == 0
+			})
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 func TestStopEndsADetachedSessionOnlyIfItLacksMessages(t *testing.T) {
 	t.Parallel()
+	needsFastPath(t)
 	plainOnly(t, "the harness relays the bytes, and acknowledges them for the client")
 	const moreThanAWindow = 100
 	reset := func(conn *websocket.Conn) { resetConn(conn.NetConn()) }

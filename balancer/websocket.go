@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
@@ -103,7 +104,7 @@ func (m *recentLosses) allow(now time.Time) bool {
 func (b *Balancer) canReattachUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	c := clientConnOf(ctx.Conn())
-	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && plainTCP(c) != nil
+	canWaitInLoop := eventloop.IsSupported && b.fast != nil && b.loops != nil && c != nil && plainTCP(c) != nil
 	return canWaitInLoop && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
 

@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// IsSupported says whether loops take sockets on this system.
+const IsSupported = runtime.GOOS == "linux"
+
 // Loops is a fixed number of loops, which share the sockets of a program.
 type Loops struct {
 	// fixed after construction
