@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"sync"
 	"syscall"
@@ -224,19 +225,24 @@ func (c *BareConn) SetLinger(seconds int) error {
 }
 
 // LocalAddr implements [net.Conn].
-func (c *BareConn) LocalAddr() net.Addr { return c.address(&c.local, syscall.Getsockname) }
+func (c *BareConn) LocalAddr() net.Addr { return c.address(&c.local, unix.Getsockname) }
 
 // RemoteAddr implements [net.Conn].
-func (c *BareConn) RemoteAddr() net.Addr { return c.address(&c.remote, syscall.Getpeername) }
+func (c *BareConn) RemoteAddr() net.Addr { return c.address(&c.remote, unix.Getpeername) }
 
 // address returns an empty address if the connection has ended before the first call.
-func (c *BareConn) address(known *net.Addr, ask func(fd int) (syscall.Sockaddr, error)) net.Addr {
+func (c *BareConn) address(known *net.Addr, ask func(fd int) (unix.Sockaddr, error)) net.Addr {
 	_ = c.control(func(fd int) error {
 		if *known != nil {
 			return nil
 		}
 		found, err := ask(fd)
-		*known = tcpAddrOf(found)
+		switch a := found.(type) {
+		case *unix.SockaddrInet4:
+			*known = net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port)))
+		case *unix.SockaddrInet6:
+			*known = net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)))
+		}
 		return err
 	})
 	c.mu.Lock()
@@ -245,15 +251,4 @@ func (c *BareConn) address(known *net.Addr, ask func(fd int) (syscall.Sockaddr, 
 		return new(net.TCPAddr)
 	}
 	return *known
-}
-
-// tcpAddrOf returns nil unless from is an IP address and a port.
-func tcpAddrOf(from syscall.Sockaddr) net.Addr {
-	switch a := from.(type) {
-	case *syscall.SockaddrInet4:
-		return &net.TCPAddr{IP: a.Addr[:], Port: a.Port}
-	case *syscall.SockaddrInet6:
-		return &net.TCPAddr{IP: a.Addr[:], Port: a.Port}
-	}
-	return nil
 }

@@ -39,24 +39,17 @@ func BareListener(ln *net.TCPListener) net.Listener {
 // Accept implements [net.Listener], for one goroutine at a time.
 func (l *bareListener) Accept() (net.Conn, error) {
 	conn := new(BareConn)
-	var peer syscall.Sockaddr
-	var failed error
+	var errno syscall.Errno
 	err := l.socket.Read(func(listener uintptr) (isDone bool) {
-		for {
-			// This must not be a raw call, because another process that has the listener can make it blocking.
-			conn.fd, peer, failed = syscall.Accept4(int(listener), syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC)
-			if !errors.Is(failed, syscall.EINTR) && !errors.Is(failed, syscall.ECONNABORTED) {
-				return !errors.Is(failed, syscall.EAGAIN)
-			}
-		}
+		conn.fd, conn.remote, errno = rawAccept(int(listener))
+		return errno != syscall.EAGAIN
 	})
 	switch {
 	case err != nil: // There is no deadline, so only Close ends the wait.
 		return nil, netError("accept", net.ErrClosed)
-	case failed != nil:
-		return nil, netError("accept", os.NewSyscallError("accept4", failed))
+	case errno != 0:
+		return nil, netError("accept", os.NewSyscallError("accept4", errno))
 	}
-	conn.remote = tcpAddrOf(peer)
 	l.areOptionsInherited = l.areOptionsInherited || hasTCPOptions(conn.fd)
 	if !l.areOptionsInherited {
 		setTCPOptions(uintptr(conn.fd))

@@ -70,3 +70,21 @@ func TestClosedBareListenerEndsAcceptAndFreesItsPort(t *testing.T) {
 	}
 	testenv.ListenAt(t, ln.Addr().String())
 }
+
+func TestBareListenerThatAnotherProcessMakesBlockingDoesNotBlock(t *testing.T) {
+	t.Parallel()
+	ln := BareListener(testenv.Listen(t).(*net.TCPListener)).(*bareListener)
+	defer ln.Close()
+	ln.socket.Control(func(fd uintptr) { unix.SetNonblock(int(fd), false) })
+	testenv.Dial(t, ln.Addr().String())
+	conn, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+	ln.socket.Control(func(fd uintptr) {
+		if flags, err := unix.FcntlInt(fd, unix.F_GETFL, 0); err != nil || flags&unix.O_NONBLOCK == 0 {
+			t.Errorf("the listener has the flags %#x (%v), want O_NONBLOCK", flags, err)
+		}
+	})
+}

@@ -1,6 +1,10 @@
 package eventloop
 
 import (
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"strconv"
 	"syscall"
 	"unsafe"
 
@@ -54,3 +58,40 @@ func pollReadyEvents(epoll int, events []unix.EpollEvent) (int, error) {
 
 // rawClose closes a socket. Only a linger time could make that block, and the balancer sets none.
 func rawClose(fd int) { _, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd), 0, 0) }
+
+// rawAccept returns the next connection of a TCP listener and the address of its peer, or EAGAIN.
+func rawAccept(listener int) (int, *net.TCPAddr, syscall.Errno) {
+	// Another process that has the listener may have made it blocking. A raw call that blocked would stop this whole process
+	// at the next garbage collection.
+	if _, _, errno := syscall.RawSyscall(unix.SYS_FCNTL, uintptr(listener), unix.F_SETFL, unix.O_NONBLOCK); errno != 0 {
+		return -1, nil, errno
+	}
+	for {
+		var peer unix.RawSockaddrAny
+		size := uint32(unix.SizeofSockaddrAny)
+		fd, _, errno := syscall.RawSyscall6(unix.SYS_ACCEPT4, uintptr(listener), uintptr(unsafe.Pointer(&peer)),
+			uintptr(unsafe.Pointer(&size)), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0)
+		switch errno {
+		case 0:
+			return int(fd), net.TCPAddrFromAddrPort(addrPortOf(&peer)), 0
+		case syscall.EINTR, syscall.ECONNABORTED:
+		default:
+			return -1, nil, errno
+		}
+	}
+}
+
+// addrPortOf converts an IPv4 or IPv6 address of the kernel.
+func addrPortOf(raw *unix.RawSockaddrAny) netip.AddrPort {
+	v4 := (*unix.RawSockaddrInet4)(unsafe.Pointer(raw))
+	port := binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&v4.Port))[:]) // It is at the same offset in both families.
+	if v4.Family == unix.AF_INET {
+		return netip.AddrPortFrom(netip.AddrFrom4(v4.Addr), port)
+	}
+	v6 := (*unix.RawSockaddrInet6)(unsafe.Pointer(raw))
+	ip := netip.AddrFrom16(v6.Addr)
+	if v6.Scope_id != 0 {
+		ip = ip.WithZone(strconv.FormatUint(uint64(v6.Scope_id), 10))
+	}
+	return netip.AddrPortFrom(ip, port)
+}
