@@ -33,7 +33,7 @@
 //
 // And the same for thousands of clients, with what their return costs:
 //
-//	HALLEY_STORM=3 go test -tags e2e ./e2e/bench -run 'TestStorm$' -v -timeout 30m
+//	HALLEY_STORM=3 go test -tags e2e ./e2e/bench -run 'TestStorm$' -v -timeout 60m
 //
 // And what they notice when their comet is stopped, with and without moves of sessions:
 //
