@@ -11,20 +11,20 @@ import (
 )
 
 // startPlain starts a tunnel over TCP, and returns the ends of its client and its comet.
-func startPlain(b *testing.B, loops *eventloop.Loops) (client, comet peer) {
+func startPlain(b *testing.B, loop *eventloop.Loop) (client, comet peer) {
 	ours, client := testenv.TCPPair(b)
 	theirs, comet := testenv.TCPPair(b)
 	o := &owner{ended: make(chan CloseReason, 1)}
 	Open(Sides{
 		Client: ours, Comet: theirs, ClientSocket: ours, CometSocket: theirs,
 		Release: func() {}, OnAdopted: func() func() { return func() {} },
-	}, time.Minute, o).Start(loops.Next(), Preamble{})
+	}, time.Minute, o).Start(loop, Preamble{})
 	b.Cleanup(func() { client.Close(); comet.Close(); <-o.ended })
 	return client, comet
 }
 
 // eachDriver runs a benchmark with an event loop and with goroutines. exchange sends one message each way.
-func eachDriver(b *testing.B, run func(b *testing.B, loops *eventloop.Loops, exchange func(client, comet peer))) {
+func eachDriver(b *testing.B, run func(b *testing.B, loop *eventloop.Loop, exchange func(client, comet peer))) {
 	up, down, buf := text("hello"), answer("hello"), make([]byte, 64)
 	exchange := func(client, comet peer) {
 		client.Write(up)
@@ -34,13 +34,13 @@ func eachDriver(b *testing.B, run func(b *testing.B, loops *eventloop.Loops, exc
 			panic(err)
 		}
 	}
-	b.Run("loop", func(b *testing.B) { run(b, startLoops(b), exchange) })
+	b.Run("loop", func(b *testing.B) { run(b, startLoops(b).Next(), exchange) })
 	b.Run("goroutines", func(b *testing.B) { run(b, nil, exchange) })
 }
 
 func BenchmarkRoundTrip(b *testing.B) {
-	eachDriver(b, func(b *testing.B, loops *eventloop.Loops, exchange func(client, comet peer)) {
-		client, comet := startPlain(b, loops)
+	eachDriver(b, func(b *testing.B, loop *eventloop.Loop, exchange func(client, comet peer)) {
+		client, comet := startPlain(b, loop)
 		b.ReportAllocs()
 		for b.Loop() {
 			exchange(client, comet)
@@ -56,11 +56,11 @@ func BenchmarkIdle(b *testing.B) {
 		runtime.ReadMemStats(&m)
 		return m
 	}
-	eachDriver(b, func(b *testing.B, loops *eventloop.Loops, exchange func(client, comet peer)) {
+	eachDriver(b, func(b *testing.B, loop *eventloop.Loop, exchange func(client, comet peer)) {
 		before, n := measure(), 0.0
 		for b.Loop() {
 			if n < 500 { // descriptors are limited
-				exchange(startPlain(b, loops))
+				exchange(startPlain(b, loop))
 				n++
 			}
 		}

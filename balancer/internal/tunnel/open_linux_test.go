@@ -63,9 +63,9 @@ func (o *opened) expectEnd(t *testing.T, want CloseReason) {
 func TestTunnelWithoutLoop(t *testing.T) { everyKind(t, testTunnelWithoutLoop) }
 
 func testTunnelWithoutLoop(t *testing.T, k kind) {
-	for _, loops := range []*eventloop.Loops{eventloop.New(1), nil} { // which nobody runs
+	for _, loop := range []*eventloop.Loop{eventloop.New(1).Next(), nil} { // which nobody runs
 		o := k.openTunnel(t)
-		o.Start(loops.Next(), Preamble{Answer: []byte("answer")})
+		o.Start(loop, Preamble{Answer: []byte("answer")})
 		if _, ok := o.driver.(*goroutineDriver); !ok {
 			t.Error("the goroutines do not have it")
 		}
