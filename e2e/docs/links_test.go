@@ -117,6 +117,9 @@ func hasHeading(page, fragment string) bool {
 	return false
 }
 
+// linkInHeading matches a link, of which only the text counts for an anchor.
+var linkInHeading = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+
 // anchor is the fragment that Markdown viewers give to a heading: small letters, digits and hyphens, blanks become hyphens.
 func anchor(heading string) string {
 	return strings.Map(func(r rune) rune {
@@ -127,5 +130,5 @@ func anchor(heading string) string {
 			return r
 		}
 		return -1
-	}, strings.ToLower(heading))
+	}, strings.ToLower(linkInHeading.ReplaceAllString(heading, "$1")))
 }
