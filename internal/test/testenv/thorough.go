@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"os"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -36,25 +37,30 @@ var socketsAllowed bool
 // virtual time bypasses the fast path.
 func AllowSockets() { socketsAllowed = true }
 
-// virtualOnly has the tests that have called NeedVirtualTime as its keys.
+// virtualOnly has the names of the tests that have called NeedVirtualTime as its keys.
 var virtualOnly sync.Map
 
 // NeedVirtualTime exempts a test from [AllowSockets], because it waits for long, asserts exact times or uses [Network].
-// Call it in the test or subtest that calls [Run]. A run on real sockets skips such a test, except under the race detector.
+// That applies to its subtests too. A run on real sockets skips such a test, except under the race detector.
 // The test should not be parallel: it computes without a pause, and would starve the tests of the event loops beside it.
 func NeedVirtualTime(t *testing.T) {
 	t.Helper()
 	if onSockets() && !Race {
 		t.Skipf("skipped: runs only in virtual time, without %s", ThoroughVar)
 	}
-	virtualOnly.Store(t, true)
-	t.Cleanup(func() { virtualOnly.Delete(t) })
+	virtualOnly.Store(t.Name(), true)
+	t.Cleanup(func() { virtualOnly.Delete(t.Name()) })
 }
 
 func onSockets() bool { return socketsAllowed && Thorough() }
 
 // runsOnSockets reports whether Run gives a test real sockets and real time.
 func runsOnSockets(t *testing.T) bool {
-	_, exempt := virtualOnly.Load(t)
-	return onSockets() && !exempt
+	names := strings.Split(t.Name(), "/")
+	for depth := range names {
+		if _, isExempt := virtualOnly.Load(strings.Join(names[:depth+1], "/")); isExempt {
+			return false
+		}
+	}
+	return onSockets()
 }

@@ -30,6 +30,20 @@ func TestWhenRunUsesRealSockets(t *testing.T) {
 	}
 }
 
+func TestSubtestsInheritVirtualTime(t *testing.T) {
+	NeedVirtualTime(t)
+	t.Setenv(ThoroughVar, "on")
+	AllowSockets()
+	defer func() { socketsAllowed = false }()
+	t.Run("subtest", func(t *testing.T) {
+		Run(t, func(t *testing.T) {
+			if !Virtual(t) {
+				t.Error("got real time, want virtual time")
+			}
+		})
+	})
+}
+
 func TestOnlyAThoroughRunTakesItsTime(t *testing.T) {
 	for value, wantRounds := range map[string]int{"": 1, "on": 100} {
 		t.Setenv(ThoroughVar, value)
