@@ -7,15 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -121,32 +118,10 @@ func (a *audited) replace(old *cloud.Comet) {
 	a.comets = append(a.comets, a.cloud.Comet(old.Name+"b", a.flags...))
 }
 
-// awaitAllRooms waits until no room's publisher lags behind the others. A run that ends before that reports stalled clients.
-func (a *audited) awaitAllRooms() {
-	a.t.Helper()
-	probe := wire.New(a.t, a.front.URL())
-	probe.MustHandshake()
-	probe.MustSubscribe("/chaos/**")
-	probe.Listen()
-	defer probe.Close()
-	proc.Until(a.t, patience, "all rooms are level", func() error {
-		newest := make([]int, rooms)
-		for _, m := range probe.Received() {
-			fields := strings.Split(string(m.Data), "-") // see crowd.Marks
-			room, _ := strconv.Atoi(fields[1])
-			newest[room], _ = strconv.Atoi(fields[2])
-		}
-		if slices.Min(newest) == 0 || slices.Max(newest)-slices.Min(newest) > 1 {
-			return fmt.Errorf("their newest messages have the numbers %v", newest)
-		}
-		return nil
-	})
-}
-
 // finish ends the run, whose exit status is the audit's result.
 func (a *audited) finish() (caughtUp int64) {
 	a.t.Helper()
-	a.awaitAllRooms()
+	awaitAllRooms(a.t, a.front)
 	a.run.Signal(syscall.SIGINT)
 	r := a.run.report(a.t)
 	o := r.Total

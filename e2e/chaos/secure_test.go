@@ -87,6 +87,7 @@ func TestFaultsOverTLS(t *testing.T) {
 				t.Errorf("%v handshakes of TLS by %d clients", n, len(all))
 			}
 
+			awaitAllRooms(t, front)
 			audit.Signal(syscall.SIGINT)
 			r := audit.report(t)
 			expect(t, r, "absent=0", "hit>0", "away=0", "doubled=0", "overtaken=0", "stray=0", "missed<25%")
