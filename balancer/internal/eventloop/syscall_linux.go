@@ -61,12 +61,12 @@ func rawClose(fd int) { _, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd)
 
 // rawAccept returns the next connection of a TCP listener and the address of its peer, or EAGAIN.
 func rawAccept(listener int) (int, *net.TCPAddr, syscall.Errno) {
-	// Another process that has the listener may have made it blocking. A raw call that blocked would stop this whole process
-	// at the next garbage collection.
-	if _, _, errno := syscall.RawSyscall(unix.SYS_FCNTL, uintptr(listener), unix.F_SETFL, unix.O_NONBLOCK); errno != 0 {
-		return -1, nil, errno
-	}
 	for {
+		// Another process that has the listener may have made it blocking. A raw call that blocked would stop this whole process
+		// at the next garbage collection.
+		if _, _, errno := syscall.RawSyscall(unix.SYS_FCNTL, uintptr(listener), unix.F_SETFL, unix.O_NONBLOCK); errno != 0 {
+			return -1, nil, errno
+		}
 		var peer unix.RawSockaddrAny
 		size := uint32(unix.SizeofSockaddrAny)
 		fd, _, errno := syscall.RawSyscall6(unix.SYS_ACCEPT4, uintptr(listener), uintptr(unsafe.Pointer(&peer)),
