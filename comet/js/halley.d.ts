@@ -135,7 +135,7 @@ export interface WatchOptions {
 export interface SubscribeOptions extends WatchOptions {
     /** With the last so many messages, at most 1000. */
     last?: number;
-    /** After this position. It overrides last. */
+    /** After this position, or with the oldest stored message if it is 0. It overrides last. */
     after?: number;
 }
 

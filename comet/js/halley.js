@@ -1268,6 +1268,7 @@ const KNOWN_OPTIONS = {
     history: ['before', 'limit'],
 };
 const TRANSPORTS = ['websocket', 'long-polling'];
+const BEYOND_RETENTION = 1e9;
 function checkFunction(value, name) {
     checkArgument(typeof value === 'function', `${name} is not a function, but ${describeValue(value)}`);
 }
@@ -1341,6 +1342,9 @@ function checkWatchArguments(functionName, callback, options) {
 function checkStart({last, after}) {
     checkOptionalCount(last, 'last');
     checkOptionalCount(after, 'after');
+    if (after === 0) {
+        return {seconds: BEYOND_RETENTION};
+    }
     if (typeof after === 'number') {
         return {position: after};
     }

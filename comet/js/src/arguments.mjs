@@ -17,6 +17,9 @@ const KNOWN_OPTIONS = {
 /** @type {Transport[]} */
 const TRANSPORTS = ['websocket', 'long-polling'];
 
+// No store has a message that is so many seconds old.
+const BEYOND_RETENTION = 1e9;
+
 /** @param {unknown} value @param {string} name */
 export function checkFunction(value, name) {
     checkArgument(typeof value === 'function', `${name} is not a function, but ${describeValue(value)}`);
@@ -110,6 +113,9 @@ export function checkWatchArguments(functionName, callback, options) {
 export function checkStart({last, after}) {
     checkOptionalCount(last, 'last');
     checkOptionalCount(after, 'after');
+    if (after === 0) {
+        return {seconds: BEYOND_RETENTION}; // On the wire, the position 0 means that the client has lost its position.
+    }
     if (typeof after === 'number') {
         return {position: after};
     }

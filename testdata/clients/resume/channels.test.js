@@ -18,6 +18,17 @@ overBoth('the last messages lead into live ones, and a new session continues the
     assert.deepEqual([room.got, room.subscribed], [[99, 100, 101, 102, 103], 2]);
 });
 
+overBoth('after 0 begins with the oldest stored message, but only in the first session', async (options) => {
+    const {comet, watch} = await open(options);
+    const inbox = watch('/durable', {after: 0, last: 1});
+    const live = watch('/durable');
+    await settle();
+    await comet.expire();
+    await comet.append();
+    await settle(1000);
+    assert.deepEqual([inbox.got, inbox.subscribed, live.got], [[96, 97, 98, 99, 100, 101], 2, [101]]);
+});
+
 overBoth('each callback begins where it has asked, in whichever order they come', async (options) => {
     const starts = [{}, {last: 2}, {after: 96}];
     const want = [[101], [99, 100, 101], [97, 98, 99, 100, 101]];

@@ -167,7 +167,7 @@ class Comet {
         if (channel === '/meta/unsubscribe') {
             this.cursors.delete(subscription);
         } else if (channel === '/meta/subscribe' && subscription === '/durable') {
-            const {position, last = 0} = ext[EXT][subscription] ?? {};
+            const {position, seconds, last = seconds ? 5 : 0} = ext[EXT][subscription] ?? {}; // It stores five messages.
             const mark = {serial: ext['halley.serial'], position: position ?? this.end - last};
             this.cursors.set(subscription, {...mark});
             this.feed();
