@@ -286,6 +286,27 @@ func TestHistoryTellsOfAHole(t *testing.T) {
 	})
 }
 
+// Otherwise a reader that starts again after each gap would never reach the newer messages.
+func TestHistoryFromTheOldestPassesAHoleBeforeUnstoredMessages(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		a := w.comet()
+		a.publish("/d/x", 3)
+		w.comet(func(c *comet.Config) { c.DurableChannels = []string{"/other"} }).publish("/d/x", 1)
+		w.pass(5 * time.Second)
+		a.publish("/d/x", 1)
+		b, _ := w.cometWithout(0)
+		var after uint64
+		for _, want := range []string{"[0 ]", "[0 expired]", "[3 ]"} {
+			h, err := b.History(w.Context(), "/d/x", after, 10)
+			w.must(err)
+			w.equal("records and gap", []any{len(h.Records), h.Gap}, want)
+			after = h.Through
+		}
+	})
+}
+
 // The hole ends the first session. The next one must not run into it again.
 func TestReplayIsRefusedBeforeAHole(t *testing.T) {
 	t.Parallel()

@@ -30,7 +30,7 @@ type History struct {
 
 // History returns at most limit messages after a position, of a durable channel or of those that match a pattern. After
 // 0, it begins with the oldest. Its pages have all that any comet has confirmed to a publisher. An error
-// means that the store did not answer. While More is set, Through is only good for the next call.
+// means that the store did not answer. While More or Gap is set, Through is only good for the next call.
 func (s *Server) History(ctx context.Context, channel string, after uint64, limit int) (History, error) {
 	name, limit := bayeux.CleanChannel(channel), max(limit, 1)
 	if !bayeux.ValidChannel(channel) || !s.durable.matchesDurable(name) {
@@ -51,7 +51,8 @@ func (s *Server) History(ctx context.Context, channel string, after uint64, limi
 	if after > 0 && h.Gap == "" && err == nil {
 		h, err = s.durable.readPageAfter(ctx, name, after, limit)
 	}
-	if acceptsAnyStart && h.More && s.coverage.Lacks(name, h.Through) {
+	endsAtHole := h.Gap != "" && h.Through > 0
+	if acceptsAnyStart && (h.More || endsAtHole) && s.coverage.Lacks(name, h.Through) {
 		h.Through += fromOldest
 	}
 	return h, err
