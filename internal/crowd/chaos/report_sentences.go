@@ -173,10 +173,12 @@ func (r *Report) unnoticedFaultsNotice() string {
 	return "No client was affected by any fault. "
 }
 
-// unnoticedFaultHint returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
+// unnoticedFaultHint returns a hint if no fault affected or moved a client. That looks like a perfect failover, but may mean
 // that nothing was tested.
 func (r *Report) unnoticedFaultHint() []string {
-	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && r.isUnaffected(&f.Outcome) && f.Moved == 0 }) {
+	anyHappened := slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" })
+	anyHadEffect := slices.ContainsFunc(r.Faults, func(f Fault) bool { return !r.isUnaffected(&f.Outcome) || f.Moved > 0 })
+	if !anyHappened || anyHadEffect {
 		return nil
 	}
 	return []string{

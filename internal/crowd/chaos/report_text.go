@@ -35,16 +35,13 @@ func (r *Report) Write(w io.Writer) error {
 	if quiet > 0 {
 		fmt.Fprintf(&b, "\n%s affected no client.\n", countNoun(quiet, "other fault"))
 	}
-	if len(r.Faults) != 1 || !r.isUnaffected(&r.Before) || r.Faults[0].Error != "" {
-		writeSection(&b, "In total", r.describeOutcome(&r.Total))
-	}
 	if s := r.describeUnpublished(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
 	if hint := r.unnoticedFaultHint(); hint != nil {
 		fmt.Fprintf(&b, "\n%s\n", strings.Join(hint, "\n"))
 	}
-	r.writeTable(&b)
+	r.writeTotal(&b)
 	if s := r.Total.deliveryNote(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
@@ -94,9 +91,17 @@ func (f *Fault) title() string {
 	return text
 }
 
+// writeTotal sums up the run. If there were faults, their sections already have the sentences.
+func (r *Report) writeTotal(b *strings.Builder) {
+	b.WriteString("\nIn total\n")
+	if len(r.Faults) == 0 {
+		fmt.Fprintf(b, "  %s\n\n", strings.Join(r.describeOutcome(&r.Total), "\n  "))
+	}
+	r.writeTable(b)
+}
+
 // writeTable writes the results by kind of client.
 func (r *Report) writeTable(b *strings.Builder) {
-	b.WriteString("\n")
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	widest := 0 // names are left-aligned, everything else right-aligned
 	for _, g := range r.Total.Groups {

@@ -138,20 +138,28 @@ func TestFaultsThatFailed(t *testing.T) {
 	}
 }
 
-// The hint is given once, however many faults affected no client. A fault that failed needs none.
-func TestHintWhenAFaultAffectedNoClient(t *testing.T) {
-	for quiet, want := range []int{0, 1, 1} {
+func TestHintWhenNoFaultAffectedAClient(t *testing.T) {
+	quiet := Fault{At: 59.5, What: "true"}
+	failed := Fault{At: 20, What: "false", Error: "exit status 1"}
+	for name, c := range map[string]struct {
+		faults []Fault
+		want   int
+	}{
+		"no fault":            {nil, 0},
+		"a failed fault":      {[]Fault{failed}, 0},
+		"a kill and a start":  {[]Fault{{Outcome: Outcome{Hit: 1}}, quiet}, 0},
+		"a stop and a start":  {[]Fault{{Outcome: Outcome{Moved: 1}}, quiet}, 0},
+		"faults of no effect": {[]Fault{failed, quiet, quiet}, 1},
+	} {
 		r := sample()
-		for range quiet {
-			r.Faults = append(r.Faults, Fault{At: 59.5, What: "true"})
-		}
+		r.Faults = c.faults
 		var b strings.Builder
 		if err := r.Write(&b); err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range []string{b.String(), html(t, r)} {
-			if n := strings.Count(text, "may have tested nothing"); n != want {
-				t.Errorf("%d such faults: %d hints, want %d\n%s", quiet, n, want, text)
+			if n := strings.Count(text, "may have tested nothing"); n != c.want {
+				t.Errorf("%s: %d hints, want %d\n%s", name, n, c.want, text)
 			}
 		}
 	}
@@ -214,12 +222,6 @@ At 59.0 s: reboot
   This fault failed: exit status 1.
 
 In total
-  Clients waited up to 1.10 s for a message that was due; half of them at most 2.0 ms.
-  3 of 10 clients lost the connection or the session, and all came back.
-  Half of them were back after 12 ms, the last after 1.04 s.
-  10 of 1,000 deliveries were missed (1%).
-  9 of 9 new clients got in: half within 3.0 ms, the slowest after 900 ms; 2 had to retry.
-
              clients  silence  cut off  half back after  99% after  all after  missed  duplicated  late
   websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10           0     0
 
