@@ -156,6 +156,12 @@ function shownState({ state, drain }) {
   return hasMovedAllClients ? 'drained' : state;
 }
 
+// withBreaks returns a text as nodes, in which a URL may wrap before a segment of its path, a part of its host name, or its port.
+function withBreaks(text) {
+  const [first, ...rest] = String(text).split(/\b(?=\/\w|\.[a-z]|:\d)/i);
+  return [first, ...rest.flatMap((part) => [document.createElement('wbr'), part])];
+}
+
 function comet(c, now, latest) {
   const key = `${c.name} ${c.tag ?? ''} ${c.url}`;
   let row = rows.get(key);
@@ -175,8 +181,8 @@ function comet(c, now, latest) {
     const cell = row.cells[i], key = `${text}\n${more}`;
     if (cell.dataset.text === key) return;
     cell.dataset.text = key;
-    cell.textContent = text;
-    if (more) cell.append(Object.assign(document.createElement('small'), { textContent: more }));
+    cell.replaceChildren(...withBreaks(text));
+    if (more) cell.appendChild(document.createElement('small')).append(...withBreaks(more));
   };
   fill(0, called, [called !== c.url && c.url, about(c)].filter(Boolean).join('\n'));
   const reason = c.reason?.replaceAll('_', ' ');
@@ -221,9 +227,9 @@ function event(e) {
   time.textContent = at.toLocaleTimeString('en', { hour12: false });
   item.className = e.level;
   const summary = document.createElement('b');
-  summary.textContent = `${levelWords.get(e.level) ?? ''}${e.summary}`;
+  summary.append(levelWords.get(e.level) ?? '', ...withBreaks(e.summary));
   text.append(summary);
-  if (e.details) text.append(` ${e.details}`);
+  if (e.details) text.append(' ', ...withBreaks(e.details));
   item.append(time, text);
   return item;
 }

@@ -44,6 +44,21 @@ function overviewOf(servers) {
     };
 }
 
+// brokenWords runs in the page, and returns the words in the table of servers that lie on more than one line.
+function brokenWords() {
+    const broken = [];
+    const texts = document.createTreeWalker(document.querySelector('#comets'), NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) {
+        for (const {0: word, index} of texts.currentNode.textContent.matchAll(/\w+/g)) {
+            const range = new Range();
+            range.setStart(texts.currentNode, index);
+            range.setEnd(texts.currentNode, index + word.length);
+            if (range.getClientRects().length > 1) broken.push(word);
+        }
+    }
+    return broken;
+}
+
 export async function checkOverviews(browser, base) {
     const page = await browser.newPage();
     page.setDefaultTimeout(20_000);
@@ -64,6 +79,14 @@ export async function checkOverviews(browser, base) {
     }
     assert.equal(await page.textContent('td.paused'), `drain paused${paused.paused}`);
     assert.equal(await page.textContent('#events li span'), `Warning: ${markup} is down. ${markup}`);
+
+    const urls = ['http://127.0.0.1:8081/cometd', 'https://comet1.messaging.production.svc.cluster.local:8443/application/cometd'];
+    await refreshWith(overviewOf(urls.map((url) => ({url, state: 'down', checkError: `${url} does not respond. `.repeat(5)}))));
+    await expectSummary(page, 'error', '2 of 2 servers down');
+    for (const width of [390, 1280]) {
+        await page.setViewportSize({width, height: 900});
+        assert.deepEqual(await page.evaluate(brokenWords), [], `words are broken at a width of ${width}`);
+    }
 
     await refreshWith(null);
     await expectSummary(page, 'error', 'Balancer not responding');
