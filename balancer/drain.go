@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/reasons"
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/movewire"
@@ -227,7 +228,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 		closing.Wait()
 	}()
 	polls, tunnels := dr.remainingClients()
-	m.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
+	m.log.Info(logmsg.Draining, zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
 		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
 	if !dr.keepsClients {
 		closing.Go(func() { m.closeTunnels(ctx, dr) })
@@ -240,7 +241,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 	}
 	for forced, warned := false, false; waitDrainTick(ctx); {
 		if !dr.stillApplies() {
-			m.logDrainEnd(dr, "draining ended")
+			m.logDrainEnd(dr, logmsg.DrainEnded)
 			return false
 		}
 		now, moved := time.Now(), dr.arrivals.Advance()
@@ -266,7 +267,7 @@ func (m *drainManager) emptyComet(ctx context.Context, dr *drain) (mustRestart b
 			c.NoteEmptied(true)
 		}
 		if was := dr.done.Swap(done); done && !was {
-			m.logDrainEnd(dr, "drained")
+			m.logDrainEnd(dr, logmsg.Drained)
 		}
 	}
 	return false

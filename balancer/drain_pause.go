@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/internal/logmsg"
 )
 
 // A drain moves clients only while they have somewhere to go. Otherwise it pauses, and they keep their sessions.
@@ -25,9 +26,9 @@ func (m *drainManager) updatePause(dr *drain, now time.Time) (mustRestart bool) 
 	isPaused := !dr.keepsClients && !dr.done.Load() && !m.fleet.Snapshot().CanTakeClientsOf(dr.comet)
 	switch {
 	case isPaused && !wasPaused:
-		m.log.Warn("drain paused", zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))
+		m.log.Warn(logmsg.DrainPaused, zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))
 	case wasPaused && !isPaused && !dr.done.Load():
-		m.log.Info("drain resumed", zap.String("comet", dr.comet.Name))
+		m.log.Info(logmsg.DrainResumed, zap.String("comet", dr.comet.Name))
 		if now.After(dr.lastMoveDeadline()) {
 			return true
 		}

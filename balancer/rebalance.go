@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -249,9 +250,9 @@ func (m *drainManager) runRebalancing(ctx context.Context, status RebalanceStatu
 	if s := &r.status; r.published {
 		s.Ended, s.Left = time.Now(), 0
 		rb.publishStatus(*s)
-		what := "rebalanced"
+		what := logmsg.Rebalanced
 		if !s.Even {
-			what = "the load is still uneven"
+			what = logmsg.StillUneven
 		}
 		if s.Stopped {
 			m.log.Warn("rebalancing stopped: most moved clients are denied a new session; check whether each login is valid on only one server")
@@ -283,7 +284,7 @@ func (r *rebalancing) run(ctx context.Context) {
 		if !r.published || rounds == maxRounds || r.budget == 0 || !plan.Worthwhile(loads) {
 			return
 		}
-		m.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
+		m.log.Info(logmsg.Rebalancing, zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
 		r.runRound(ctx, m.newRebalanceRound(comets, loads, plan, r.budget, r.arrivals))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -249,7 +250,7 @@ func (f *Fleet) addComet(c *Comet) *Comet {
 	if c.Is(lifecycle.Draining) {
 		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
 	}
-	f.cfg.Log.Info("comet found", zap.String("comet", c.Name), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)))
+	f.cfg.Log.Info(logmsg.CometFound, zap.String("comet", c.Name), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)))
 	return c
 }
 
@@ -288,7 +289,7 @@ func (f *Fleet) inheritState(c, old *Comet) {
 	old.state.Store(uint32(lifecycle.Gone))
 	old.since, old.why = time.Now(), lifecycle.CauseInherited
 	f.moveToTombstones(old)
-	f.cfg.Log.Info("comet gone", zap.String("comet", old.Name), zap.String("addr", old.Addr),
+	f.cfg.Log.Info(logmsg.CometGone, zap.String("comet", old.Name), zap.String("addr", old.Addr),
 		zap.String("tag", string(old.Tag)), zap.String("reason", string(lifecycle.CauseInherited)), zap.String("by", c.Name))
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"go.uber.org/zap"
 )
 
@@ -227,6 +228,6 @@ func (f *Fleet) noteSuppressedEjection(c *Comet, why lifecycle.Cause) {
 		return
 	}
 	_, ejected := f.countEjected(c, isDownOrAvoided)
-	f.cfg.Log.Warn("comet spared: too many fail at once", zap.String("comet", c.Name), zap.String("addr", c.Addr),
+	f.cfg.Log.Warn(logmsg.CometSpared, zap.String("comet", c.Name), zap.String("addr", c.Addr),
 		zap.String("reason", string(why)), zap.Int("left_out", ejected))
 }

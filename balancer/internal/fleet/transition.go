@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/logmsg"
 )
 
 // ReportRefused reports that c refused a connection: its process is gone, and its sessions with it.
@@ -129,7 +130,7 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	if to == lifecycle.Down {
 		c.checkNow()
 	}
-	f.cfg.Log.Log(level, "comet "+to.String(), append(more,
+	f.cfg.Log.Log(level, logmsg.StatePrefix+to.String(), append(more,
 		zap.String("comet", c.Name), c.labelField(), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)),
 		zap.Stringer("from", from), zap.String("reason", string(why)))...)
 	if to == lifecycle.Gone {

@@ -1,6 +1,10 @@
 package lifecycle
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/halleycomet/halley/internal/logmsg"
+)
 
 // The whole matrix: a row each condition a comet can be in, a column an event. D is
 // draining, F full.
@@ -66,6 +70,18 @@ func TestPredicates(t *testing.T) {
 		s := State(s)
 		if s.String() != want.name || s.Lives() != want.lives || s.Openness() != want.openness {
 			t.Errorf("%s: lives %v, openness %d", s, s.Lives(), s.Openness())
+		}
+	}
+}
+
+func TestEachStateHasItsLogMessage(t *testing.T) {
+	t.Parallel()
+	for state, want := range [NumStates]string{
+		Unknown: logmsg.CometUnknown, Healthy: logmsg.CometHealthy, Suspect: logmsg.CometSuspect, Full: logmsg.CometFull,
+		Draining: logmsg.CometDraining, Down: logmsg.CometDown, Gone: logmsg.CometGone,
+	} {
+		if got := logmsg.StatePrefix + State(state).String(); got != want {
+			t.Errorf("the log says %q, but the dashboard expects %q", got, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -115,7 +116,7 @@ func (s *Settings) Announce(ctx context.Context, l Listeners, members *cluster.C
 		more = append([]zap.Field{zap.String("tls-listen", ports.TLSListen)}, more...)
 	}
 	s.warnOfExposedSocket(l.Listen, log)
-	log.Info("listening", append([]zap.Field{
+	log.Info(logmsg.Listening, append([]zap.Field{
 		zap.String("listen", ports.Listen), zap.String("admin", ports.Admin), zap.String("gossip", ports.Gossip), zap.String("name", s.Name),
 	}, more...)...)
 	return nil

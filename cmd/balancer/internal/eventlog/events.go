@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/halleycomet/halley/internal/logmsg"
 )
 
 // sameChangeWithin is the longest time between two lines that are joined although the first may be a change in its own
@@ -65,15 +67,15 @@ func (h *history) add(line Line) {
 	server := line.text("comet")
 	previous := cmp.Or(h.latest[server], &change{})
 	switch line.Message {
-	case "comet found":
+	case logmsg.CometFound:
 		h.addArrival(next, previous)
-	case "comet unknown", "comet healthy", "comet suspect", "comet full", "comet draining", "comet down", "comet gone":
+	case logmsg.CometUnknown, logmsg.CometHealthy, logmsg.CometSuspect, logmsg.CometFull, logmsg.CometDraining, logmsg.CometDown, logmsg.CometGone:
 		h.addState(next, previous)
-	case "draining", "drained", "draining ended":
+	case logmsg.Draining, logmsg.Drained, logmsg.DrainEnded:
 		h.addDrainStep(next, previous)
-	case "rebalancing", "rebalanced", "the load is still uneven":
+	case logmsg.Rebalancing, logmsg.Rebalanced, logmsg.StillUneven:
 		h.addRebalancingStep(next)
-	case "drain paused", "drain resumed":
+	case logmsg.DrainPaused, logmsg.DrainResumed:
 		h.record(server, next)
 	default:
 		h.changes = append(h.changes, next) // Such a line does not keep the lines around it from being joined.
@@ -117,10 +119,10 @@ func (h *history) addState(next, previous *change) {
 		return
 	}
 
-	isDown := next.Message == "comet down"
-	isGone := next.Message == "comet gone"
+	isDown := next.Message == logmsg.CometDown
+	isGone := next.Message == logmsg.CometGone
 	isFirstCheck := previous.arrives && next.text("from") == "unknown" && !isGone
-	confirmsSuspicion := isDown && previous.Message == "comet suspect" && next.follows(previous)
+	confirmsSuspicion := isDown && previous.Message == logmsg.CometSuspect && next.follows(previous)
 	endsShutdown := (isDown || isGone) && previous.announcesShutdown() && !next.makesWay()
 	endsRemoval := isGone && next.text("reason") == "unlisted" && previous.drainCause.text("reason") == "unlisted"
 	continuesPrevious := isFirstCheck || confirmsSuspicion || endsShutdown || endsRemoval
@@ -133,7 +135,7 @@ func (h *history) addState(next, previous *change) {
 			next.replaces = previous.replaces
 		}
 	}
-	if next.Message == "comet draining" {
+	if next.Message == logmsg.CometDraining {
 		next.drainCause = next.Line
 	}
 	h.record(server, next)
@@ -152,14 +154,14 @@ func (h *history) addStateOfPreviousProcess(next, previous *change) {
 // addDrainStep adds a line about the work of a drain. Another line has already said that the server is draining.
 func (h *history) addDrainStep(next, previous *change) {
 	switch next.Message {
-	case "draining":
-		awaitsDrain := previous.Message == "comet draining" || previous.Message == "comet found"
+	case logmsg.Draining:
+		awaitsDrain := previous.Message == logmsg.CometDraining || previous.Message == logmsg.CometFound
 		if awaitsDrain && previous.drainStart.Message == "" {
 			previous.drainStart = next.Line
 			return
 		}
 		next.drainStart = next.Line // An operator has changed whether the clients stay.
-	case "drained":
+	case logmsg.Drained:
 		continuesDrain := previous.drainStart.Message != ""
 		cameBackDrained := continuesDrain && (previous.arrives || previous.text("from") == "down")
 		if cameBackDrained && next.clients() == 0 {
@@ -170,7 +172,7 @@ func (h *history) addDrainStep(next, previous *change) {
 			next.drainCause = previous.drainCause
 			next.drainStart = previous.drainStart
 		}
-	case "draining ended":
+	case logmsg.DrainEnded:
 		// The event is the server's new state, or its new kind of drain.
 		previous.drainEnd = next.Line
 		return
@@ -184,7 +186,7 @@ func (h *history) addRebalancingStep(next *change) {
 		h.rebalancing.isJoined = true
 	}
 	h.rebalancing = nil
-	if next.Message == "rebalancing" {
+	if next.Message == logmsg.Rebalancing {
 		h.rebalancing = next
 	}
 	h.changes = append(h.changes, next)
@@ -200,5 +202,5 @@ func (c *change) makesWay() bool {
 
 // announcesShutdown reports whether the server has begun to send its clients away, because it is about to stop.
 func (c *change) announcesShutdown() bool {
-	return c.Message == "comet draining" && slices.Contains([]string{"goodbye", "denies_handshakes"}, c.text("reason"))
+	return c.Message == logmsg.CometDraining && slices.Contains([]string{"goodbye", "denies_handshakes"}, c.text("reason"))
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/halleycomet/halley/internal/logmsg"
 )
 
 // describe returns the change as an event.
@@ -21,33 +23,33 @@ func (c *change) sentences(names serverNames) (summary string, details []string)
 	if c.isPreviousProcess {
 		server = "The previous process of " + server
 	}
-	if c.arrives || c.Message == "comet found" {
+	if c.arrives || c.Message == logmsg.CometFound {
 		return c.arrivalSentences(server, names)
 	}
 	switch c.Message {
-	case "comet healthy", "comet suspect", "comet full", "comet down":
+	case logmsg.CometHealthy, logmsg.CometSuspect, logmsg.CometFull, logmsg.CometDown:
 		return c.healthSentences(server)
-	case "comet unknown":
+	case logmsg.CometUnknown:
 		return server + " has not been checked yet.", []string{c.Why}
-	case "comet gone":
+	case logmsg.CometGone:
 		return c.departureSentences(server, names)
-	case "comet draining", "draining":
+	case logmsg.CometDraining, logmsg.Draining:
 		return c.drainStartSentences(server)
-	case "drained":
+	case logmsg.Drained:
 		return c.drainResultSentences(server)
-	case "draining ended":
+	case logmsg.DrainEnded:
 		return "The drain of " + server + " has ended.", []string{movedByDrain(c.Line)}
-	case "drain paused":
+	case logmsg.DrainPaused:
 		return "The drain of " + server + " is paused.", []string{c.Why}
-	case "drain resumed":
+	case logmsg.DrainResumed:
 		return "The drain of " + server + " has resumed.", nil
-	case "comet spared: too many fail at once":
+	case logmsg.CometSpared:
 		return server + " is failing, but keeps its sessions.", []string{c.Why, "Either no other server can do its work better, or max-ejected is reached."}
-	case "rebalancing", "rebalanced", "the load is still uneven":
+	case logmsg.Rebalancing, logmsg.Rebalanced, logmsg.StillUneven:
 		return c.rebalancingSentences()
-	case "listening":
+	case logmsg.Listening:
 		return "The balancer has started.", []string{c.sentenceWith("It listens on %s.", "listen"), c.sentenceWith("It listens for TLS on %s.", "tls-listen")}
-	case "settings were read again":
+	case logmsg.SettingsReloaded:
 		return "The settings have been reloaded.", []string{
 			c.sentenceWith("These changes are in force: %s.", "applied"), c.sentenceWith("These changes need a restart: %s.", "need_restart"),
 		}
@@ -77,9 +79,9 @@ func (c *change) arrivalSentences(server string, names serverNames) (summary str
 	switch {
 	case c.drainStart.Message != "":
 		return summary + ", but is still drained.", append(details, "It gets no new users until its drain is undone.")
-	case c.Message == "comet found":
+	case c.Message == logmsg.CometFound:
 		return summary + ".", details
-	case c.Message == "comet healthy":
+	case c.Message == logmsg.CometHealthy:
 		return summary + " and is healthy.", details
 	}
 	return summary + ", but is " + c.state() + ".", append(details, c.Why)
@@ -87,7 +89,7 @@ func (c *change) arrivalSentences(server string, names serverNames) (summary str
 
 func (c *change) healthSentences(server string) (summary string, details []string) {
 	summary = server + " is " + c.state() + "."
-	if c.Message == "comet healthy" {
+	if c.Message == logmsg.CometHealthy {
 		switch c.text("from") {
 		case "draining":
 			summary = server + " is back in service."
@@ -166,7 +168,7 @@ func movedByDrain(end Line) string {
 }
 
 func (c *change) rebalancingSentences() (summary string, details []string) {
-	if c.Message == "rebalancing" {
+	if c.Message == logmsg.Rebalancing {
 		summary = "The load is being rebalanced."
 		if c.isTrue("automatic") {
 			summary = "The load is being rebalanced automatically."
@@ -174,7 +176,7 @@ func (c *change) rebalancingSentences() (summary string, details []string) {
 		return summary, []string{c.sentenceWithClients("The balancer is moving %s.", "clients")}
 	}
 	summary = "The load has been rebalanced."
-	if c.Message != "rebalanced" {
+	if c.Message != logmsg.Rebalanced {
 		summary = "The load is still uneven after rebalancing."
 	}
 	return summary, []string{
@@ -185,4 +187,4 @@ func (c *change) rebalancingSentences() (summary string, details []string) {
 }
 
 // state returns the state that a line such as "comet down" names.
-func (c *change) state() string { return strings.TrimPrefix(c.Message, "comet ") }
+func (c *change) state() string { return strings.TrimPrefix(c.Message, logmsg.StatePrefix) }
