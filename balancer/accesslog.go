@@ -5,6 +5,14 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
+// ReopenAccessLog has the pending lines of [Config.AccessLog] written, and its file created again if that has been renamed.
+// Otherwise this happens once a second. The call does not wait for the disk.
+func (b *Balancer) ReopenAccessLog() {
+	if b.accessLog != nil {
+		b.accessLog.Reopen()
+	}
+}
+
 // describer is a request that can describe itself to the access log. It is used only if that log is
 // enabled.
 type describer interface{ describe(*accesslog.Request) }

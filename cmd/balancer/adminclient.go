@@ -48,13 +48,14 @@ func (a *adminClient) fetchComets(ctx context.Context) (comets []balancer.CometS
 	return comets, a.requestJSON(ctx, http.MethodGet, "/comets", &comets)
 }
 
-// fetchAbsentDrains returns none for a balancer of an earlier version, which does not report them.
-func (a *adminClient) fetchAbsentDrains(ctx context.Context) (names []string, err error) {
-	err = a.requestJSON(ctx, http.MethodGet, "/absent-drains", &names)
+// fetchOverview returns an empty overview for a balancer of an earlier version, which has none.
+func (a *adminClient) fetchOverview(ctx context.Context) (*overview, error) {
+	var o overview
+	err := a.requestJSON(ctx, http.MethodGet, "/overview", &o)
 	if errors.Is(err, errNoRoute) {
-		return nil, nil
+		return &o, nil
 	}
-	return names, err
+	return &o, err
 }
 
 // postDrainAction starts or ends the drain of a comet and returns its new status.

@@ -68,7 +68,7 @@ func TestDrainAndUndrain(t *testing.T) {
 		first.Close()
 		await(t, "status tells that its drain is pending", func() bool {
 			_, out, _ := call("status")
-			return strings.Contains(out, "pending") && strings.Contains(out, "\nWhen java-1 is back, it will get no new sessions: drained_by_admin\n")
+			return strings.Contains(out, "pending") && strings.Contains(out, "\nWhen \"java-1\" is back, it will get no new sessions: drained_by_admin\n")
 		})
 		if got := strings.TrimSpace(get(t, "http://"+ports.Admin+"/absent-drains")); got != "[]" {
 			t.Errorf("got the absent drains %s, want [], since the server is still listed", got)

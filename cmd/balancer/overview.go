@@ -34,6 +34,8 @@ type overview struct {
 	Comets  []balancer.CometStatus `json:"comets"`
 	// AbsentDrains names the drained servers that are not among Comets.
 	AbsentDrains []string `json:"absentDrains,omitempty"`
+	// NeedRestart names the changed settings that take effect only after a restart.
+	NeedRestart []string `json:"needRestart,omitempty"`
 	// Rebalancing is the latest one, if any.
 	Rebalancing *balancer.RebalanceStatus `json:"rebalancing,omitempty"`
 	// Interval is the time between two points of History, in seconds.
@@ -70,7 +72,7 @@ func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gat
 	return &observer{balancer: b, containers: c, metrics: metrics, events: events, history: history.New(overviewPoints, overviewNames)}
 }
 
-func (o *observer) buildOverview() any {
+func (o *observer) buildOverview(needRestart []string) overview {
 	comets := o.balancer.Comets()
 	labels := map[string]string{}
 	for i := range comets {
@@ -82,6 +84,7 @@ func (o *observer) buildOverview() any {
 	return overview{
 		Now: time.Now(), Version: cli.Version(), Comets: comets, AbsentDrains: o.balancer.AbsentDrains(), Rebalancing: o.balancer.Rebalancing(),
 		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: eventlog.Events(o.events.List(), labels),
+		NeedRestart: needRestart,
 	}
 }
 

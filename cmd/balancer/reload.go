@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
@@ -26,11 +28,9 @@ const logLevelSetting = "log-level"
 // those that need no restart. It works in the goroutine that calls run.
 type reloader struct {
 	// Fixed after construction.
-	log      *zap.Logger
-	level    zap.AtomicLevel
-	balancer interface {
-		Reload(balancer.Config) (applied, needRestart []string, err error)
-	}
+	log          *zap.Logger
+	level        zap.AtomicLevel
+	balancer     *balancer.Balancer
 	readSettings func() (*settings, error)
 	initial      *settings        // the settings at startup
 	sighup       chan os.Signal   // SIGHUP
@@ -38,6 +38,9 @@ type reloader struct {
 	total        *prometheus.CounterVec
 	lastOK       prometheus.Gauge
 	lastOKTime   prometheus.Gauge
+
+	// needRestart has the changed settings that are not in force. Its readers do not take mu, which is held while files are read.
+	needRestart atomic.Pointer[[]string]
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -104,6 +107,7 @@ func (r *reloader) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-r.sighup:
+			r.balancer.ReopenAccessLog()
 			if err := r.reload(); err != nil {
 				r.reportFailure(err)
 			}
@@ -134,6 +138,7 @@ func (r *reloader) reload() error {
 			restart = append(restart, name)
 		}
 	}
+	r.needRestart.Store(&restart)
 	result := "unchanged"
 	if len(applied)+len(restart) > 0 {
 		result = "applied"
@@ -150,7 +155,15 @@ func (r *reloader) reload() error {
 	if len(restart) > 0 {
 		log = r.log.Warn
 	}
-	log("settings were read again", zap.Strings("applied", applied), zap.Strings("need_restart", restart))
+	log(logmsg.SettingsReloaded, zap.Strings("applied", applied), zap.Strings("need_restart", restart))
+	return nil
+}
+
+// awaitingRestart returns the changed settings that take effect only after a restart.
+func (r *reloader) awaitingRestart() []string {
+	if names := r.needRestart.Load(); names != nil {
+		return *names
+	}
 	return nil
 }
 

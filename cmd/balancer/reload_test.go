@@ -13,9 +13,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer"
@@ -177,6 +179,46 @@ func TestHangUpReloadsTheFile(t *testing.T) {
 			s.reloads(result, n)
 		}
 	}
+}
+
+// No virtual time passes here, so the log's own timer cannot do the work. The signal itself would need real time.
+func TestHangUpReopensTheAccessLogEvenIfTheSettingsAreWrong(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		cfg := balancer.DefaultConfig()
+		cfg.Comets = []string{fakeComet(t)}
+		cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
+		b, err := balancer.New(cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &reloader{
+			log: zap.NewNop(), balancer: b, sighup: make(chan os.Signal),
+			readSettings: func() (*settings, error) { return nil, os.ErrInvalid },
+			total:        prometheus.NewCounterVec(prometheus.CounterOpts{}, []string{"result"}),
+			lastOK:       prometheus.NewGauge(prometheus.GaugeOpts{}),
+		}
+		ln := testenv.Listen(t)
+		ctx := testenv.Context(t)
+		var running sync.WaitGroup
+		running.Go(func() { _ = b.Serve(ctx, ln) })
+		running.Go(func() { _ = r.run(ctx) })
+		t.Cleanup(running.Wait)
+
+		for _, page := range []string{"/first", "/second"} {
+			status(t, "http://"+ln.Addr().String()+page)
+			synctest.Wait()
+			rotated := cfg.AccessLog + ".1"
+			if err := os.Rename(cfg.AccessLog, rotated); err != nil {
+				t.Fatal(err)
+			}
+			r.sighup <- syscall.SIGHUP
+			synctest.Wait()
+			if got, err := os.ReadFile(rotated); !strings.Contains(string(got), page) {
+				t.Errorf("the rotated file has %q (error: %v), want the line of %s", got, err, page)
+			}
+		}
+	})
 }
 
 func TestHangUpWithoutAFile(t *testing.T) {

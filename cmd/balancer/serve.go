@@ -145,7 +145,8 @@ func (p *process) buildComponents(ctx context.Context, events *eventlog.Lines, c
 		p.admin = admin.New(admin.Config{
 			Token: p.set.AdminToken, MetricsToken: p.set.MetricsToken, Ready: p.checkReady, Metrics: metrics, LogLevel: &p.level, Page: adminPage(),
 			JSON: map[string]func() any{
-				"/comets": func() any { return p.balancer.Comets() }, "/overview": p.observer.buildOverview,
+				"/comets":        func() any { return p.balancer.Comets() },
+				"/overview":      func() any { return p.observer.buildOverview(p.reloader.awaitingRestart()) },
 				"/rebalancing":   func() any { return p.balancer.Rebalancing() },
 				"/absent-drains": func() any { return p.balancer.AbsentDrains() },
 				"/balancers":     func() any { return p.balancer.Peers() },

@@ -70,7 +70,7 @@ func declareServe(s *cli.Settings) *settings {
 		"fewer while their new sessions are slow to start, and more if --drain-time requires it. 0 means 500, or the value of "+
 		"--handshake-rate if you have set that.")
 	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance automatically once the load has been uneven for this long, while "+
-		"no server is draining, joining or leaving. A client that moves misses messages on channels that are not durable. 0 "+
+		"no server is draining, joining or leaving. A client that has to handshake misses messages on channels that are not durable. 0 "+
 		"disables automatic rebalancing.").Typical(5 * time.Minute)
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Created()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -51,8 +49,8 @@ func statusCommand() cli.Command {
 					if err := printStatus(call.Stdout, comets, time.Now()); err != nil {
 						return err
 					}
-					absent, err := admin.fetchAbsentDrains(ctx)
-					printAbsentDrains(call.Stdout, absent)
+					o, err := admin.fetchOverview(ctx)
+					printBalancerNotes(call.Stdout, o)
 					return err
 				},
 			}
@@ -77,57 +75,8 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	if err := printHandshakes(w, comets); err != nil {
 		return err
 	}
-	common := commonWarnings(comets)
-	for _, text := range common {
-		fmt.Fprintf(w, "Warning: %s\n", escape.Text(text))
-	}
-	for _, c := range comets {
-		if isFailing := c.State == balancer.Suspect.String() || c.State == balancer.Down.String(); isFailing && c.Explanation != "" {
-			fmt.Fprintf(w, "Comet %q is %s. %s\n", c.Called(), c.State, escape.Text(c.Explanation))
-		}
-		if c.CheckError != "" {
-			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), escape.Text(c.CheckError))
-		}
-		for _, text := range c.Warnings {
-			if !slices.Contains(common, text) {
-				fmt.Fprintf(w, "Warning about comet %q: %s\n", c.Called(), escape.Text(text))
-			}
-		}
-		if c.Reason == reasonSuperseded {
-			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
-		}
-		if c.Drain != nil && c.Drain.Paused != "" {
-			fmt.Fprintf(w, "The drain of comet %q is paused. %s\n", c.Called(), escape.Text(c.Drain.Paused))
-		}
-		if hasPendingDrain(&c) {
-			fmt.Fprintf(w, "When %s is back, it will get no new sessions: %s\n", c.Called(), strings.Join(c.Drains, ", "))
-		}
-	}
+	printServerNotes(w, comets)
 	return nil
-}
-
-// maxAbsentDrains is how many drains of absent servers are printed, so that the table stays on the screen.
-const maxAbsentDrains = 10
-
-func printAbsentDrains(w io.Writer, names []string) {
-	for _, name := range names[:min(len(names), maxAbsentDrains)] {
-		fmt.Fprintf(w, "Absent server %q is still drained; its successor gets no sessions until you undrain it.\n", name)
-	}
-	if more := len(names) - maxAbsentDrains; more > 0 {
-		fmt.Fprintf(w, "GET /absent-drains at the admin address lists these and %d more.\n", more)
-	}
-}
-
-// commonWarnings returns the warnings that all of several comets have, so that they are printed once.
-func commonWarnings(comets []balancer.CometStatus) []string {
-	if len(comets) < 2 {
-		return nil
-	}
-	common := slices.Clone(comets[0].Warnings)
-	for _, c := range comets[1:] {
-		common = slices.DeleteFunc(common, func(text string) bool { return !slices.Contains(c.Warnings, text) })
-	}
-	return common
 }
 
 // printHandshakes prints a line for each comet that has had handshakes lately. They are apart from the table, whose
@@ -142,9 +91,6 @@ func printHandshakes(w io.Writer, comets []balancer.CometStatus) error {
 	}
 	return lines.Flush()
 }
-
-// reasonSuperseded is the status reason of a comet whose name another comet has taken.
-const reasonSuperseded = "superseded"
 
 // formatSessions returns the approximate number of a comet's sessions, or - if it is down: the last
 // number is probably outdated.
@@ -237,7 +183,7 @@ func printOverview(w io.Writer, o *overview) error {
 	if err := printStatus(w, o.Comets, o.Now); err != nil {
 		return err
 	}
-	printAbsentDrains(w, o.AbsentDrains)
+	printBalancerNotes(w, o)
 	fmt.Fprintln(w)
 	for _, e := range o.Events[:min(len(o.Events), watchEvents)] {
 		fmt.Fprintln(w, eventLine(e))

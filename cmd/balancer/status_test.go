@@ -32,7 +32,7 @@ func TestStatusSays(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		w.Write([]byte("[]"))
+		w.Write([]byte(map[string]string{"/comets": "[]", "/overview": "{}"}[r.URL.Path]))
 	})
 	const addr = "127.0.0.1:9090"
 	for _, c := range []struct {
@@ -117,7 +117,7 @@ b            draining  0s ago     drained_by_admin    9         1      2        
 c.example:1  down      0s ago     checks_failed       -         0      0           0      0       0     -        http://c.example:1
 java-1       healthy   0s ago     answers             1234      0      0           0      0       0     -        http://d.example:1
 ` +
-		"When a is back, it will get no new sessions: drained_by_admin, unlisted\n"
+		"When \"a\" is back, it will get no new sessions: drained_by_admin, unlisted\n"
 	if err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, out.String())
 	}
@@ -197,11 +197,63 @@ func TestStatusShowsAbsentDrains(t *testing.T) {
 			routes := http.NewServeMux()
 			routes.HandleFunc("/comets", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("[]")) })
 			if c.absent != nil {
-				routes.HandleFunc("/absent-drains", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.absent) })
+				routes.HandleFunc("/overview", func(w http.ResponseWriter, _ *http.Request) {
+					_ = json.NewEncoder(w).Encode(overview{AbsentDrains: c.absent})
+				})
 			}
 			status, out, said := runProgram(t, nil, "status", "--admin", strings.TrimPrefix(testenv.Serve(t, routes).URL, "http://"))
 			if _, got, _ := strings.Cut(out, "no comets\n"); status != cli.ExitDone || got != c.want {
 				t.Errorf("%s: got the status %d (%s) and %q, want 0 and %q", c.name, status, said, got, c.want)
+			}
+		}
+	})
+}
+
+func TestStatusPrintsEachNoteOnce(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	printServerNotes(&out, []balancer.CometStatus{
+		{Name: "a", State: "down", Explanation: "It fails.", CheckError: "HTTP status 404", Warnings: []string{"set --path"}},
+		{Name: "b", State: "healthy"},
+		{Name: "c%d", State: "down", Explanation: "It fails.", CheckError: "100% lost", Warnings: []string{"set --path"}},
+		{Name: "d", State: "suspect", Explanation: "It fails.", CheckError: "HTTP status 404"},
+	})
+	const want = `Comets "a", "c%d" are down. It fails.
+The last checks of comets "a", "d" failed: HTTP status 404
+Warning about comets "a", "c%d": set --path
+The last check of comet "c%d" failed: 100% lost
+Comet "d" is suspect. It fails.
+`
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+}
+
+func TestStatusDoesNotListAWholeFleet(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	printServerNotes(&out, slices.Repeat([]balancer.CometStatus{{Name: "a", Warnings: []string{"set --path"}}}, 50))
+	if want := "Warning about comets \"a\" and the other 49: set --path\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}
+
+func TestStatusNamesSettingsThatAwaitARestart(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		comets := "comets: [" + fakeComet(t) + "]\n"
+		s := serve(t, comets)
+		for _, step := range []struct{ settings, want string }{
+			{"max-body: 77\n", ""},
+			{"path: /other\nname: another\n", " path, name\n"},
+			{"fall: 0\n", " path, name\n"}, // A file with an error changes nothing.
+			{"max-body: 78\n", ""},
+		} {
+			s.write(comets + step.settings)
+			time.Sleep(3 * watchPeriod)
+			status, out, said := runProgram(t, nil, "status", "--admin", s.ports.Admin)
+			if _, got, _ := strings.Cut(out, "when you restart the balancer:"); status != cli.ExitDone || got != step.want {
+				t.Errorf("after %q: got the status %d (%s) and %q, want 0 and %q", step.settings, status, said, got, step.want)
 			}
 		}
 	})

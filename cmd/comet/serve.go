@@ -134,7 +134,7 @@ func ignoreSIGHUP(log *zap.Logger) (stop func()) {
 	go func() {
 		defer close(ended)
 		for range hangups {
-			log.Warn("ignored SIGHUP: settings need a restart, and files of certificates, tokens and rules are reloaded when they change")
+			log.Warn("ignored SIGHUP: settings need a restart, and certificates, rules and the keys that verify clients' tokens are reloaded when their files change")
 		}
 	}()
 	return func() {

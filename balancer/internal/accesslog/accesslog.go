@@ -34,6 +34,7 @@ type Log struct {
 	log     *zap.Logger
 	metrics *Metrics
 	lines   chan *line
+	reopen  chan struct{}
 
 	// Owned by run.
 	file     *os.File
@@ -69,7 +70,7 @@ func (m *Metrics) Collector() prometheus.Collector { return m.all }
 
 // Open opens the file at path, or stdout or stderr. Later failures are reported to log.
 func Open(path string, format Format, log *zap.Logger, m *Metrics) (*Log, error) {
-	l := &Log{path: path, format: format, log: log, metrics: m, lines: make(chan *line, maxLines)}
+	l := &Log{path: path, format: format, log: log, metrics: m, lines: make(chan *line, maxLines), reopen: make(chan struct{}, 1)}
 	if err := l.open(); err != nil {
 		return nil, err
 	}
@@ -109,6 +110,14 @@ func (l *Log) Append(e *Entry) {
 	}
 }
 
+// Reopen has the pending lines written at once, and the file reopened if it has been moved away. It does not wait for that.
+func (l *Log) Reopen() {
+	select {
+	case l.reopen <- struct{}{}:
+	default:
+	}
+}
+
 // Start writes the queued lines until the returned func is called, which waits for the last ones, but not
 // for ever: a disk may hang.
 func (l *Log) Start() (end func()) {
@@ -139,16 +148,10 @@ func (l *Log) run(ctx context.Context) {
 		case <-tick.C:
 			l.flush()
 			l.reopenIfRotated()
+		case <-l.reopen:
+			l.flush()
+			l.reopenIfRotated()
 		case <-ctx.Done():
-			for {
-				select {
-				case next := <-l.lines:
-					l.writeLine(next)
-					continue
-				default:
-				}
-				break
-			}
 			l.flush()
 			l.close()
 			return
@@ -167,7 +170,11 @@ func (l *Log) writeLine(next *line) {
 	}
 }
 
+// flush writes all lines that have been appended so far.
 func (l *Log) flush() {
+	for range len(l.lines) {
+		l.writeLine(<-l.lines)
+	}
 	if err := l.out.Flush(); err != nil {
 		l.dropBuffered(err)
 		return
