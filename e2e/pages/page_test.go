@@ -69,7 +69,7 @@ func (p *page) here(text string) string {
 // blocks returns the indented blocks below the heading that begins so, up to the next one.
 func (p *page) blocks(heading string) []string {
 	p.tb.Helper()
-	_, rest, ok := strings.Cut(p.text, "\n"+heading)
+	_, rest, ok := strings.Cut("\n"+p.text, "\n"+heading)
 	if !ok {
 		p.tb.Fatalf("the page has no heading %q", heading)
 	}

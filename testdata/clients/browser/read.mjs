@@ -1,6 +1,6 @@
 // @ts-check
 // Opens a page, and prints the text of each item that is added to its lists. Its errors go to standard error.
-// Each line of standard input is "reload", "offline", "online", or a text to enter into the page's input.
+// Each line of standard input is "reload", "leave", "return", "offline", "online", or a text to enter into the page's input.
 //
 //   node read.mjs URL [FLAG OF CHROMIUM]...
 import {createInterface} from 'node:readline';
@@ -23,6 +23,11 @@ await page.goto(url, {timeout: 0});
 for await (const line of createInterface({input: process.stdin})) {
     if (line === 'reload') {
         await page.reload();
+    } else if (line === 'leave') {
+        await page.goto('about:blank');
+        console.log('(left)');
+    } else if (line === 'return') {
+        await page.goto(url, {timeout: 0});
     } else if (line === 'offline' || line === 'online') {
         await page.context().setOffline(line === 'offline');
     } else {
