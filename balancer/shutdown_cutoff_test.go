@@ -20,6 +20,8 @@ func TestRequestThatIsCutOffAtTheStopTimeIsNotSentAgain(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				server := newFakeComet(t, "a", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 				cfg := DefaultConfig()
+				cfg.CheckTimeout = time.Minute
+				cfg.Limits.DialTimeout = time.Minute
 				cfg.StopTime = 50 * time.Millisecond
 				b := startWithComets(t, cfg, server)
 				io.WriteString(b.connection(), request)

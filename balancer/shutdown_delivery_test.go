@@ -74,6 +74,8 @@ func (s *burstScene) start(t *testing.T) (*testBalancer, *websocket.Conn) {
 	gossip.view.Store(&cluster.View{Nodes: []cluster.Node{node}})
 	gossip.views <- gossip.View()
 	cfg := DefaultConfig()
+	cfg.CheckTimeout = time.Minute
+	cfg.Limits.DialTimeout = time.Minute
 	cfg.Limits.WriteTimeout = time.Minute
 	cfg.StopTime = cmp.Or(s.stopTime, 200*time.Millisecond)
 	b := runBalancer(t, cfg, gossip)
