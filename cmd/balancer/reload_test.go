@@ -181,12 +181,15 @@ func TestHangUpReloadsTheFile(t *testing.T) {
 	}
 }
 
-// No virtual time passes here, so the log's own timer cannot do the work. The signal itself would need real time.
+// A real signal would need real time, in which the log's own timer could do the work.
 func TestHangUpReopensTheAccessLogEvenIfTheSettingsAreWrong(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		cfg := balancer.DefaultConfig()
 		cfg.Comets = []string{fakeComet(t)}
+		cfg.Limits.Hold = 0
+		cfg.Limits.RetryMin = time.Millisecond
+		cfg.Limits.RetryMax = time.Millisecond
 		cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
 		b, err := balancer.New(cfg, nil)
 		if err != nil {
@@ -205,6 +208,7 @@ func TestHangUpReopensTheAccessLogEvenIfTheSettingsAreWrong(t *testing.T) {
 		running.Go(func() { _ = r.run(ctx) })
 		t.Cleanup(running.Wait)
 
+		began := time.Now()
 		for _, page := range []string{"/first", "/second"} {
 			status(t, "http://"+ln.Addr().String()+page)
 			synctest.Wait()
@@ -217,6 +221,9 @@ func TestHangUpReopensTheAccessLogEvenIfTheSettingsAreWrong(t *testing.T) {
 			if got, err := os.ReadFile(rotated); !strings.Contains(string(got), page) {
 				t.Errorf("the rotated file has %q (error: %v), want the line of %s", got, err, page)
 			}
+		}
+		if took := time.Since(began); took >= time.Second {
+			t.Errorf("the rotations took %v, want less than the second after which the log reopens by itself", took)
 		}
 	})
 }

@@ -22,7 +22,7 @@ const reasonSuperseded = "superseded"
 func notesOf(c *balancer.CometStatus) (notes []note) {
 	isFailing := c.State == balancer.Suspect.String() || c.State == balancer.Down.String()
 	if isFailing && c.Explanation != "" {
-		notes = append(notes, note{"Comet %s is", "Comets %s are", c.State + ". " + c.Explanation})
+		notes = append(notes, note{"Comet %s is", "Each of the comets %s is", c.State + ". " + c.Explanation})
 	}
 	if c.CheckError != "" {
 		notes = append(notes, note{"The last check of comet %s failed:", "The last checks of comets %s failed:", c.CheckError})

@@ -218,7 +218,7 @@ func TestStatusPrintsEachNoteOnce(t *testing.T) {
 		{Name: "c%d", State: "down", Explanation: "It fails.", CheckError: "100% lost", Warnings: []string{"set --path"}},
 		{Name: "d", State: "suspect", Explanation: "It fails.", CheckError: "HTTP status 404"},
 	})
-	const want = `Comets "a", "c%d" are down. It fails.
+	const want = `Each of the comets "a", "c%d" is down. It fails.
 The last checks of comets "a", "d" failed: HTTP status 404
 Warning about comets "a", "c%d": set --path
 The last check of comet "c%d" failed: 100% lost
@@ -257,4 +257,19 @@ func TestStatusNamesSettingsThatAwaitARestart(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWatchShowsTheNotesAboutTheBalancer(t *testing.T) {
+	t.Parallel()
+	var o overview
+	if err := json.Unmarshal([]byte(`{"absentDrains":["old"],"needRestart":["path"]}`), &o); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	err := printOverview(&out, &o)
+	for _, want := range []string{`Absent server "old"`, "restart the balancer: path\n"} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("got %q (error: %v), want it to have %q", &out, err, want)
+		}
+	}
 }

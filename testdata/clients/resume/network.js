@@ -167,7 +167,8 @@ class Comet {
         if (channel === '/meta/unsubscribe') {
             this.cursors.delete(subscription);
         } else if (channel === '/meta/subscribe' && subscription === '/durable') {
-            const {position, seconds, last = seconds ? 5 : 0} = ext[EXT][subscription] ?? {}; // It stores five messages.
+            const tenYears = 10 * 365 * 86_400; // This is the age of its five stored messages.
+            const {position, seconds, last = seconds > tenYears ? 5 : 0} = ext[EXT][subscription] ?? {};
             const mark = {serial: ext['halley.serial'], position: position ?? this.end - last};
             this.cursors.set(subscription, {...mark});
             this.feed();
