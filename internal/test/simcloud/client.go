@@ -36,7 +36,7 @@ type Client struct {
 	session    string // as the callbacks know it
 	handshakes int
 	connected  bool
-	subscribed string // the last session that has subscribed
+	subscribed map[string]time.Time // when the subscribe of each session was confirmed
 	messages   []Message
 	gaps       []resume.Gap
 	errs       []error
@@ -97,7 +97,7 @@ func (c *Cloud) startClient(cfg client.Config, addrs, channels []string) *Client
 	c.Helper()
 	k := &Client{
 		Host: c.Network.Host(fmt.Sprint("client-", len(c.Clients)+1)), Transport: cfg.Transports[0],
-		cloud: c, channels: channels, connects: make(chan struct{}, 1),
+		cloud: c, channels: channels, connects: make(chan struct{}, 1), subscribed: map[string]time.Time{},
 	}
 	cfg.Proxy, cfg.Log = nil, zap.New(c.log).Named(k.Name())
 	cfg.Dial = func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
@@ -171,7 +171,7 @@ func (k *Client) keepSubscribed() {
 			continue
 		}
 		done = id
-		k.update(func() { k.subscribed = id })
+		k.update(func() { k.subscribed[id] = time.Now() })
 	}
 }
 
@@ -186,7 +186,8 @@ func (k *Client) Ready() bool {
 	id, comet := k.ClientID(), k.Comet()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.ctx.Err() != nil || (k.connected && k.subscribed == id && comet != nil && comet.Running() && comet.Server.Session(id) != nil)
+	_, hasSubscribed := k.subscribed[id]
+	return k.ctx.Err() != nil || (k.connected && hasSubscribed && comet != nil && comet.Running() && comet.Server.Session(id) != nil)
 }
 
 // Comet returns the running comet that has the client's session, or else the one whose latest start has created it, or nil.
@@ -208,6 +209,13 @@ func (k *Client) Handshakes() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.handshakes
+}
+
+// SubscribedAt returns when the client got the reply to its subscribe in a session, or the zero time.
+func (k *Client) SubscribedAt(session string) time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.subscribed[session]
 }
 
 // Messages returns what the client has received on a channel.

@@ -45,8 +45,9 @@ type feed struct {
 	comet         *simcloud.Comet
 	stop          func()
 	// Read these after stop.
-	last     int
-	isBroken bool // its comet was killed or cut off, so that any client may lack its end
+	last      int
+	published []time.Time // when each number was published, from 1
+	isBroken  bool        // its comet was killed or cut off, so that any client may lack its end
 }
 
 // movePolicy allows everything, and tells a test when a move begins.
@@ -189,6 +190,7 @@ func (s *moveScene) startFeed(k *simcloud.Comet, channel string) {
 				return
 			}
 			f.last++
+			f.published = append(f.published, time.Now())
 			time.Sleep(time.Duration(s.pause.Load()))
 		}
 	})
@@ -222,6 +224,12 @@ func (f *feed) received(k *simcloud.Client) map[string][]int {
 	return got
 }
 
+// precedesSubscribe reports whether a plain message was published before a session's subscribe was confirmed. The session is
+// not owed such a message, but gets those that a link still carries for an earlier subscriber, such as a move that has failed.
+func (f *feed) precedesSubscribe(number int, k *simcloud.Client, session string) bool {
+	return f.channel == plainChannel && f.published[number-1].Before(k.SubscribedAt(session))
+}
+
 // finish stops the feeds and checks the rule for clients that were there from the beginning. One that has not handshaken
 // again must have got everything.
 func (s *moveScene) finish(clients ...*simcloud.Client) {
@@ -240,6 +248,10 @@ func (s *moveScene) finish(clients ...*simcloud.Client) {
 					slices.Sort(numbers)
 				}
 				for i := 1; i < len(numbers); i++ {
+					isGap := numbers[i] > numbers[i-1]+1
+					if isGap && !isFirstSession && f.precedesSubscribe(numbers[i]-1, k, session) {
+						continue
+					}
 					if numbers[i] != numbers[i-1]+1 {
 						s.Errorf("%s got %d after %d from %s on %s, in session %s", k.Name(), numbers[i], numbers[i-1], f.name, f.channel, session)
 						break
