@@ -2,6 +2,7 @@ package simcloud_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -36,13 +37,15 @@ type disturbedMove struct {
 // forEachMoment runs a scenario for each kind of client, way of leaving and moment of the move, or for a sample of them.
 func forEachMoment(t *testing.T, scenario func(*disturbedMove)) {
 	stride := testenv.Rounds(61, 7) // a prime, so that the sample varies in all three
-	switch {
-	case os.Getenv("HALLEY_SEED") != "":
+	n := 0
+	switch seed := os.Getenv("HALLEY_SEED"); {
+	case seed == "random": // Each repetition takes another sample.
+		n = rand.IntN(stride)
+	case seed != "": // Any moment can be asked for by its name.
 		stride = 1
 	case testenv.Race: // the larger sample would take minutes
 		stride = 61
 	}
-	n := 0
 	for _, kind := range clientKinds {
 		for _, isStopped := range []bool{true, false} {
 			for hops := range hopsOfAMove {
