@@ -85,17 +85,17 @@ func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 	if _, err := ask(b, left, http.MethodPost, "drain"); err != nil {
 		t.Fatal(err)
 	}
-	// Every other client publishes; the polls of the rest are held.
+	// Every other client publishes until all have moved; the polls of the rest are held.
 	const each = 10 * time.Millisecond
 	var refs []string
 	var forced, polls int
 	tick := time.NewTicker(each)
 	defer tick.Stop()
-	for deadline := time.After(proc.Patience); ; {
+	for deadline := time.After(proc.Patience); polls < made; {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatal("the server is not drained")
+			t.Fatalf("%d of %d clients have moved", polls, made)
 		}
 		ref := fmt.Sprint("m", len(refs))
 		refs = append(refs, ref)
@@ -109,11 +109,22 @@ func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Drain != nil && s.Drain.Done {
-			forced, polls = s.Drain.Forced, s.Drain.Polls
-			break
+		if s.Drain != nil {
+			polls = s.Drain.Polls
 		}
 	}
+	proc.Until(t, proc.Patience, "the server is drained", func() error {
+		s, err := ask(b, left, http.MethodGet, "")
+		if err != nil {
+			return err
+		}
+		if s.Drain == nil || !s.Drain.Done {
+			return errors.New("the drain is not done")
+		}
+		forced = s.Drain.Forced
+		polls = s.Drain.Polls
+		return nil
+	})
 	talk(t, all, "after")
 	missed, moved := 0, 0
 	for i, c := range all {
