@@ -186,7 +186,8 @@ func (g *goroutineDriver) startCloseTimeout() {
 	}
 	time.AfterFunc(answerTime, func() {
 		g.withLock(func() {
-			isCloseUnsent := g.late == nil || g.up.backlog != nil
+			hasToldComet := g.late != nil || g.cometWillClose // by a close frame, or by the order to release the session
+			isCloseUnsent := !hasToldComet || g.up.backlog != nil
 			g.overdue = g.overdue || (isCloseUnsent && !g.waitsForDelivery())
 			g.handleCloseRequests()
 		})

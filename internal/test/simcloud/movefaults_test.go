@@ -122,6 +122,28 @@ func TestUndisturbedMove(t *testing.T) {
 	}
 }
 
+// Here the hops count from the command, so that some pauses begin before the order to release has arrived.
+func TestPauseBeforeTheRelease(t *testing.T) {
+	t.Parallel()
+	webSocket := clientKinds[1]
+	for hops := range 12 {
+		runMove(t, webSocket, false, hops, func(m *disturbedMove) {
+			m.feedFrom(time.Second/4, m.Comets...)
+			m.Network.SetLatency(hop)
+			if err := m.Balancers[0].Drain(m.old.Name(), false); err != nil {
+				m.Fatal(err)
+			}
+			time.Sleep(m.delay)
+			m.old.Freeze()
+			time.Sleep(2 * time.Second)
+			m.old.Heal()
+			m.drain(m.old)
+			m.finish(m.client)
+			m.expectContinued(m.client)
+		})
+	}
+}
+
 func TestKillDuringAMove(t *testing.T) {
 	t.Parallel()
 	forEachMoment(t, func(m *disturbedMove) {
