@@ -248,9 +248,18 @@ func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcom
 	b.whereabouts.Remember(rq.ClientID, tag)
 	b.drains.noteSessionFound(rq, t.at, c)
 	if t.absence == movewire.Released {
-		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)
+		b.drains.noteHandshake(b.identifyClient(rq), c, rq.arrivalEvent())
 	}
 	return nil
+}
+
+// arrivalEvent says how quickly the search for a request has moved its session.
+func (rq *request) arrivalEvent() arrival.Event {
+	took := movewire.SearchTime - time.Until(rq.searchEnds)
+	if took <= arrival.PromptTime {
+		return arrival.ContinuedPromptly
+	}
+	return arrival.Accepted
 }
 
 // notMoved tells a client that its session is lost. Unless that is certain, a refused subscribe also ends the session here.

@@ -25,6 +25,10 @@ const (
 	headStart = 8
 	// ShowTime is how long a client has to show up. It may have closed its page, or gone to another balancer.
 	ShowTime = time.Second
+	// PromptTime is the time within which a session moves if nothing holds it up.
+	PromptTime = time.Second
+	// stallTime is how long a move may stand still before one more client goes.
+	stallTime = 2 * time.Second
 	// replyTime is how long clients wait for the reply to a handshake.
 	replyTime = 10 * time.Second
 	// A denial stands after denialTime, or after anonymousDenialTime for a client that is known by its address alone.
@@ -50,6 +54,8 @@ const (
 	Accepted
 	// Denied means that it was refused, without the advice to try again.
 	Denied
+	// ContinuedPromptly is Accepted for a session that has moved within PromptTime, so it has not queued behind the others.
+	ContinuedPromptly
 )
 
 // state is how far a moved client has got.
@@ -101,9 +107,10 @@ type Move struct {
 	tracker *Tracker
 
 	// Guarded by tracker.mu.
-	counts [numStates]int
-	passed eventRate // clients that have arrived, here or presumably through another balancer
-	closed bool
+	counts    [numStates]int
+	passed    eventRate // clients that have arrived, here or presumably through another balancer
+	nextProbe time.Time // From then on, one client may go although there is no room.
+	closed    bool
 }
 
 // Progress counts the clients of a move, except those that never showed up.
@@ -118,13 +125,21 @@ func (t *Tracker) NewMove() *Move { return &Move{tracker: t} }
 // Room returns how many more clients may go, if the servers can begin so many sessions a second. A client should not wait
 // much longer than that second. The estimate may be too high, as when it is from before the logins became slow, so
 // the pace of the move's own clients is a limit too.
+//
+// If the move stands still, either those under way hang for reasons of their own, or the servers are overloaded. A single
+// client then goes as a probe. A session that continues promptly passes its place on, and any other has added little load.
 func (m *Move) Room(perSecond float64) int {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
 	p := m.progressLocked()
-	proven := min(float64(p.Arrived), math.Round(m.passed.perSecond(time.Now())))
+	now := time.Now()
+	proven := min(float64(p.Arrived), math.Round(m.passed.perSecond(now)))
 	most := min(headStart+proven, math.Ceil(max(perSecond, 1)))
-	return max(int(most)-p.UnderWay, 0)
+	probes := 0
+	if !now.Before(m.nextProbe) {
+		probes = 1
+	}
+	return max(int(most)-p.UnderWay, probes)
 }
 
 // eventRate is a count that decays exponentially, so that it is about the number of events in the last second.
@@ -178,6 +193,7 @@ func (m *Move) Depart(c Client, from sticky.Tag) {
 	t.enqueueTrip(t.trips[c[best]], &trip{move: m, from: from, left: now, since: now, state: departed, anonymous: best == len(c)-1})
 	t.size.Add(1)
 	m.counts[departed]++
+	m.nextProbe = now.Add(stallTime)
 }
 
 // transitions say to which state an event leads, and from which. Of several clients with one key, it is taken to be about the
@@ -186,9 +202,10 @@ var transitions = [...]struct {
 	to   state
 	from []state
 }{
-	Sent:     {waiting, []state{departed, missing}},
-	Accepted: {arrived, []state{waiting, departed, recentlyDenied, missing}},
-	Denied:   {recentlyDenied, []state{waiting, departed, missing}},
+	Sent:              {waiting, []state{departed, missing}},
+	Accepted:          {arrived, []state{waiting, departed, recentlyDenied, missing}},
+	ContinuedPromptly: {arrived, []state{waiting, departed, recentlyDenied, missing}},
+	Denied:            {recentlyDenied, []state{waiting, departed, missing}},
 }
 
 // Note records what has happened to the handshake of any client at a comet, and reports whether that is taken for a
@@ -209,6 +226,9 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 			q[s][i] = q[s][0]
 			q[s] = q[s][1:]
 			tr.setState(transitions[e].to, time.Now())
+			if e == ContinuedPromptly {
+				tr.move.nextProbe = tr.since
+			}
 			t.enqueueTrip(q, tr)
 			return true
 		}
@@ -221,6 +241,7 @@ func (tr *trip) setState(s state, now time.Time) {
 	hasGoneElsewhere := tr.state == departed && s == missing
 	if s == arrived || hasGoneElsewhere {
 		m.passed.add(now)
+		m.nextProbe = now.Add(stallTime)
 	}
 	m.counts[tr.state]--
 	m.counts[s]++

@@ -23,21 +23,88 @@ func TestMovesKeepPaceWithASlowBackend(t *testing.T) {
 	})
 }
 
+// The new comet can ask about two of these sessions a second. To the balancer, the first moves look as if they hung, but
+// none would finish in time if it let as many more go.
+func TestDrainDoesNotOverloadAVerySlowBackend(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s := newAskScene(c)
+		for range 40 {
+			s.addPoller(teamChannels(8)...)
+		}
+		s.feedPlain(time.Second, s.addComet())
+		s.backend.setLatency(2 * time.Second)
+		s.beginMoves(onDrain)
+		for _, p := range s.pollers {
+			p.keepPolling(time.Second)
+			time.Sleep(25 * time.Millisecond)
+		}
+		s.awaitMoves(onDrain)
+		s.expectPollersContinued()
+	})
+}
+
+// These hanging moves are more than the arrival of a single probe makes room for.
+func TestDrainGetsPastMoreHangingMovesThanItHasRoomFor(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		const (
+			hanging = 16
+			others  = 20
+			limit   = 5 * time.Second
+		)
+		s := newAskScene(c)
+		for range hanging {
+			s.addPoller(stuckChannel)
+		}
+		for range others {
+			s.addPoller()
+		}
+		next := s.addComet()
+		s.feedPlain(100*time.Millisecond, next)
+		s.backend.isStuck.Store(true)
+		s.beginMoves(onDrain)
+		time.Sleep(time.Second)
+		for _, p := range s.pollers[:hanging] {
+			p.keepPolling(100 * time.Millisecond) // These polls come together, so all get a turn before the first counts as under way.
+		}
+		time.Sleep(time.Second)
+		for _, p := range s.pollers[hanging:] {
+			p.keepPolling(200 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(limit - time.Second)
+		if got := next.Arrivals(); got != others {
+			c.Errorf("%d sessions have moved after %v, want %d", got, limit, others)
+		}
+		s.backend.isStuck.Store(false)
+		s.awaitMoves(onDrain)
+		s.expectPollersContinued()
+	})
+}
+
 func TestHangingMovesDoNotHoldUpTheRest(t *testing.T) {
 	forStopAndDrain(t, func(c *simcloud.Cloud, why occasion) {
 		const (
 			hanging = 8
 			others  = 40
+			lead    = 1500 * time.Millisecond // Only the hanging ones poll for so long, so they get a drain's first turns.
 			limit   = 5 * time.Second
 		)
 		s := newAskScene(c)
-		s.addPollers(hanging, 100*time.Millisecond, stuckChannel) // They poll more often, so a drain meets them first.
-		s.addPollers(others, 500*time.Millisecond)
+		s.addPollers(hanging, 100*time.Millisecond, stuckChannel)
+		for range others {
+			s.addPoller()
+		}
 		next := s.addComet()
 		s.feedPlain(time.Second, next)
 		s.backend.isStuck.Store(true)
 		s.beginMoves(why)
-		time.Sleep(limit)
+		time.Sleep(lead)
+		for _, p := range s.pollers[hanging:] {
+			p.keepPolling(500 * time.Millisecond)
+		}
+		time.Sleep(limit - lead)
 		if got := next.Arrivals(); got != others {
 			c.Errorf("%d sessions have moved after %v, want %d", got, limit, others)
 		}
