@@ -49,6 +49,7 @@ type drain struct {
 	maxRate      *rate.Limiter // see takeMoveToken
 	minRate      *rate.Limiter // see updateMinRate
 	arrivals     *arrival.Move
+	releasing    atomic.Int64        // These pollers have a turn, but do not count as under way until their comet has replied.
 	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
 	forRebalance bool                // it is part of a rebalancing
 	disconnects  deferredDisconnects // has a lock of its own

@@ -52,14 +52,18 @@ func (dr *drain) updateMinRate(now time.Time) {
 	dr.minRate.SetBurstAt(now, 1+int(perSecond/4))
 }
 
-// room returns how many clients may go now, because others have arrived or for lack of time. A rebalancing, which need not move
-// anybody, also waits while most seem to be denied.
+// room returns how many clients may go now, because others have arrived, for lack of time, or as a probe. A rebalancing,
+// which need not move anybody, also waits while most seem to be denied.
 func (dr *drain) room(s *fleet.Snapshot) int {
 	if dr.forRebalance && dr.arrivals.SeemsDenied() {
 		return 0
 	}
 	dueForDeadline := int(dr.minRate.Tokens())
-	return max(dr.arrivals.Room(sessionsPerSecond(s, dr.comet)), dueForDeadline)
+	probes := 0
+	if dr.releasing.Load() == 0 && dr.arrivals.IsProbeDue() {
+		probes = 1
+	}
+	return max(dr.arrivals.Room(sessionsPerSecond(s, dr.comet)), dueForDeadline, probes)
 }
 
 func (dr *drain) mayMoveAnother(s *fleet.Snapshot) bool { return dr.room(s) > 0 }

@@ -62,7 +62,9 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	hasTurn := !hasFollowedSession && !m.round.isBlocked() && (late || (dr.mayMoveAnother(b.fleet.Snapshot()) && dr.takeMoveToken()))
 	result := movewire.Result{Later: true}
 	if hasTurn {
+		dr.releasing.Add(1)
 		result = b.releaseSession(rq, d, dr, &m)
+		dr.releasing.Add(-1)
 	}
 	if result.Later {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))

@@ -186,7 +186,7 @@ func (s *search) claimOrFind(c *fleet.Comet) (result movewire.Result, isSilent b
 		return s.ask(c, movewire.Find)
 	}
 	if s.placeAt == nil {
-		s.b.drains.noteHandshake(s.b.identifyClient(s.rq), c, arrival.Sent)
+		s.b.drains.noteHandshake(s.b.identifyClient(s.rq), c, arrival.Claimed)
 	}
 	if s.place == nil || s.placeAt != c {
 		s.leavePlace(concurrency.Unknown)

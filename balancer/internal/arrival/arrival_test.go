@@ -53,19 +53,36 @@ func TestPace(t *testing.T) {
 		step("at first", 8, Sent, Accepted)
 		step("after arrivals", 16, Sent, Accepted)
 		step("at the servers' rate", 20, Sent)
-		after(m, time.Second)
+		after(m, 9*time.Second)
 		step("while handshakes wait", 0)
 		after(m, time.Second)
-		step("when the move stands still", 1, Sent, ContinuedPromptly)
-		step("after a prompt probe", 1, Sent)
-		after(m, 1500*time.Millisecond)
-		tracker.Note(Client{2: address}, "b", Accepted)
-		after(m, time.Second)
-		step("after a slow arrival", 0)
-		after(m, replyTime)
 		step("when those are given up", 8)
 		after(m, time.Second)
 		step("when clients do not show up", 16)
+	})
+}
+
+func TestWhenAProbeIsDue(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		tracker, m := beginMove(t)
+		client := Client{2: address}
+		expect := func(e Event, pause time.Duration, want bool, when string) {
+			t.Helper()
+			tracker.Note(client, "b", e)
+			after(m, pause)
+			if got := m.IsProbeDue(); got != want {
+				t.Fatalf("%s: a probe is due: %t, want %t", when, got, want)
+			}
+		}
+		fill(m)
+		expect(Sent, stallTime, false, "while a handshake hangs")
+		expect(Claimed, stallTime/2, false, "soon after a claim")
+		expect(Accepted, stallTime/2, false, "while slow moves arrive")
+		expect(Claimed, stallTime, true, "while claims hang")
+		m.Depart(client, "a")
+		expect(Sent, stallTime, false, "after a probe that had to handshake")
+		expect(ContinuedPromptly, 0, true, "after a prompt move")
+		expect(Accepted, 0, true, "before its place is taken")
 	})
 }
 

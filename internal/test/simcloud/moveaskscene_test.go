@@ -46,6 +46,7 @@ const (
 type slowBackend struct {
 	latency atomic.Int64
 	isStuck atomic.Bool
+	stuck   atomic.Int64 // This many questions hang now.
 }
 
 func (b *slowBackend) setLatency(d time.Duration) { b.latency.Store(int64(d)) }
@@ -59,6 +60,8 @@ func (b *slowBackend) RoundTrip(r *http.Request) (*http.Response, error) {
 	latency := time.Duration(b.latency.Load())
 	if b.isStuck.Load() && strings.Contains(string(question), stuckChannel) {
 		latency = time.Hour
+		b.stuck.Add(1)
+		defer b.stuck.Add(-1)
 	}
 	select {
 	case <-time.After(latency):

@@ -44,6 +44,33 @@ func TestDrainDoesNotOverloadAVerySlowBackend(t *testing.T) {
 	})
 }
 
+func TestOnlyOneOfSimultaneousPollsIsAProbe(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		const room = 8
+		s := newAskScene(c)
+		for range 2 * room {
+			s.addPoller(stuckChannel)
+		}
+		s.feedPlain(time.Second, s.addComet())
+		s.backend.isStuck.Store(true)
+		s.beginMoves(onDrain)
+		for _, p := range s.pollers[:room] {
+			p.keepPolling(500 * time.Millisecond)
+		}
+		for _, p := range s.pollers[room:] {
+			p.keepPolling(2800 * time.Millisecond)
+		}
+		time.Sleep(3200 * time.Millisecond)
+		if got := s.backend.stuck.Load(); got != room+1 {
+			c.Errorf("%d moves hang, want %d and one probe", got, room)
+		}
+		s.backend.isStuck.Store(false)
+		s.awaitMoves(onDrain)
+		s.expectPollersContinued()
+	})
+}
+
 // These hanging moves are more than the arrival of a single probe makes room for.
 func TestDrainGetsPastMoreHangingMovesThanItHasRoomFor(t *testing.T) {
 	t.Parallel()
@@ -69,6 +96,9 @@ func TestDrainGetsPastMoreHangingMovesThanItHasRoomFor(t *testing.T) {
 			p.keepPolling(100 * time.Millisecond) // These polls come together, so all get a turn before the first counts as under way.
 		}
 		time.Sleep(time.Second)
+		if got := s.backend.stuck.Load(); got != hanging {
+			c.Fatalf("%d moves hang, but the test needs %d", got, hanging)
+		}
 		for _, p := range s.pollers[hanging:] {
 			p.keepPolling(200 * time.Millisecond)
 			time.Sleep(10 * time.Millisecond)
