@@ -37,6 +37,8 @@ type search struct {
 	// A claim counts among the handshakes of its comet, also while it is repeated, because those pace a drain.
 	place   *concurrency.Place
 	placeAt *fleet.Comet
+	// endClaim tells the drain how the claim has ended. It is nil without a claim or a drain.
+	endClaim func(hasMoved bool)
 }
 
 // followSession asks comets for the session of a request. It returns nil if routing now leads there.
@@ -56,7 +58,11 @@ func (b *Balancer) followSession(rq *request, t trail) *outcome {
 		first = t.at // it has responded, and knows whether it has lost the session itself
 	}
 	result := s.askUntilSettled(first)
-	if !result.Later && result.Comet != "" {
+	isFound := !result.Later && result.Comet != ""
+	if s.endClaim != nil {
+		s.endClaim(isFound && result.Comet != s.trail.at.Tag)
+	}
+	if isFound {
 		s.leavePlace(concurrency.Accepted)
 		return b.noteWhereabouts(rq, s.trail, result.Comet)
 	}
@@ -186,7 +192,10 @@ func (s *search) claimOrFind(c *fleet.Comet) (result movewire.Result, isSilent b
 		return s.ask(c, movewire.Find)
 	}
 	if s.placeAt == nil {
-		s.b.drains.noteHandshake(s.b.identifyClient(s.rq), c, arrival.Claimed)
+		s.b.drains.noteHandshake(s.b.identifyClient(s.rq), c, arrival.Sent)
+		if dr := s.b.drains.drainOf(s.trail.at); dr != nil {
+			s.endClaim = dr.arrivals.BeginClaim()
+		}
 	}
 	if s.place == nil || s.placeAt != c {
 		s.leavePlace(concurrency.Unknown)
@@ -248,18 +257,9 @@ func (b *Balancer) noteWhereabouts(rq *request, t trail, tag sticky.Tag) *outcom
 	b.whereabouts.Remember(rq.ClientID, tag)
 	b.drains.noteSessionFound(rq, t.at, c)
 	if t.absence == movewire.Released {
-		b.drains.noteHandshake(b.identifyClient(rq), c, rq.arrivalEvent())
+		b.drains.noteHandshake(b.identifyClient(rq), c, arrival.Accepted)
 	}
 	return nil
-}
-
-// arrivalEvent says how quickly the search for a request has moved its session.
-func (rq *request) arrivalEvent() arrival.Event {
-	took := movewire.SearchTime - time.Until(rq.searchEnds)
-	if took <= arrival.PromptTime {
-		return arrival.ContinuedPromptly
-	}
-	return arrival.Accepted
 }
 
 // notMoved tells a client that its session is lost. Unless that is certain, a refused subscribe also ends the session here.

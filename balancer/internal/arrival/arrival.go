@@ -6,17 +6,12 @@
 // A denial counts only for a client that was moved, and only if it gets no session at another comet soon after. It may
 // have shown an old token, or the handshake was that of a stranger at its address.
 //
-// # Probes
-//
-// If the claims of sessions stand still, either they hang for reasons of their own, or the servers are overloaded. One more
-// client then goes as a probe. If its session continues promptly, it passes its place on, and otherwise it has added little
-// load. Slow handshakes cause no probe, because that would cost a client its session.
-//
 // The package has no goroutines. Its one lock, Tracker.mu, is a leaf.
 package arrival
 
 import (
 	"cmp"
+	"container/list"
 	"math"
 	"slices"
 	"sync"
@@ -31,10 +26,6 @@ const (
 	headStart = 8
 	// ShowTime is how long a client has to show up. It may have closed its page, or gone to another balancer.
 	ShowTime = time.Second
-	// PromptTime is the time within which a session moves if nothing holds it up.
-	PromptTime = time.Second
-	// stallTime is how long claims may stand still before a probe is due.
-	stallTime = 2 * time.Second
 	// replyTime is how long clients wait for the reply to a handshake.
 	replyTime = 10 * time.Second
 	// A denial stands after denialTime, or after anonymousDenialTime for a client that is known by its address alone.
@@ -60,10 +51,6 @@ const (
 	Accepted
 	// Denied means that it was refused, without the advice to try again.
 	Denied
-	// Claimed is Sent for a session that a comet has been told to take over.
-	Claimed
-	// ContinuedPromptly is Accepted for a session that has moved within PromptTime, so it has not queued behind the others.
-	ContinuedPromptly
 )
 
 // state is how far a moved client has got.
@@ -117,7 +104,8 @@ type Move struct {
 	// Guarded by tracker.mu.
 	counts    [numStates]int
 	passed    eventRate // clients that have arrived, here or presumably through another balancer
-	nextProbe time.Time // zero if none is planned
+	claims    list.List // the times at which the open claims began, oldest first
+	nextProbe time.Time
 	closed    bool
 }
 
@@ -140,24 +128,6 @@ func (m *Move) Room(perSecond float64) int {
 	proven := min(float64(p.Arrived), math.Round(m.passed.perSecond(time.Now())))
 	most := min(headStart+proven, math.Ceil(max(perSecond, 1)))
 	return max(int(most)-p.UnderWay, 0)
-}
-
-// IsProbeDue reports whether one client may go even if there is no room.
-func (m *Move) IsProbeDue() bool {
-	m.tracker.mu.Lock()
-	defer m.tracker.mu.Unlock()
-	return !m.nextProbe.IsZero() && !time.Now().Before(m.nextProbe)
-}
-
-// planProbeLocked sets the time of the next probe after an event of one of the move's clients.
-func (m *Move) planProbeLocked(e Event, now time.Time) {
-	isSlowProgress := e == Accepted && now.Before(m.nextProbe)
-	switch {
-	case e == ContinuedPromptly:
-		m.nextProbe = now
-	case e == Claimed, isSlowProgress:
-		m.nextProbe = now.Add(stallTime)
-	}
 }
 
 // eventRate is a count that decays exponentially, so that it is about the number of events in the last second.
@@ -211,7 +181,7 @@ func (m *Move) Depart(c Client, from sticky.Tag) {
 	t.enqueueTrip(t.trips[c[best]], &trip{move: m, from: from, left: now, since: now, state: departed, anonymous: best == len(c)-1})
 	t.size.Add(1)
 	m.counts[departed]++
-	m.nextProbe = time.Time{}
+	m.nextProbe = now.Add(stallTime)
 }
 
 // transitions say to which state an event leads, and from which. Of several clients with one key, it is taken to be about the
@@ -223,9 +193,6 @@ var transitions = [...]struct {
 	Sent:     {waiting, []state{departed, missing}},
 	Accepted: {arrived, []state{waiting, departed, recentlyDenied, missing}},
 	Denied:   {recentlyDenied, []state{waiting, departed, missing}},
-
-	Claimed:           {waiting, []state{departed, missing, waiting}},
-	ContinuedPromptly: {arrived, []state{waiting, departed, recentlyDenied, missing}},
 }
 
 // Note records what has happened to the handshake of any client at a comet, and reports whether that is taken for a
@@ -246,7 +213,6 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 			q[s][i] = q[s][0]
 			q[s] = q[s][1:]
 			tr.setState(transitions[e].to, time.Now())
-			tr.move.planProbeLocked(e, tr.since)
 			t.enqueueTrip(q, tr)
 			return true
 		}

@@ -62,30 +62,6 @@ func TestPace(t *testing.T) {
 	})
 }
 
-func TestWhenAProbeIsDue(t *testing.T) {
-	testenv.Run(t, func(t *testing.T) {
-		tracker, m := beginMove(t)
-		client := Client{2: address}
-		expect := func(e Event, pause time.Duration, want bool, when string) {
-			t.Helper()
-			tracker.Note(client, "b", e)
-			after(m, pause)
-			if got := m.IsProbeDue(); got != want {
-				t.Fatalf("%s: a probe is due: %t, want %t", when, got, want)
-			}
-		}
-		fill(m)
-		expect(Sent, stallTime, false, "while a handshake hangs")
-		expect(Claimed, stallTime/2, false, "soon after a claim")
-		expect(Accepted, stallTime/2, false, "while slow moves arrive")
-		expect(Claimed, stallTime, true, "while claims hang")
-		m.Depart(client, "a")
-		expect(Sent, stallTime, false, "after a probe that had to handshake")
-		expect(ContinuedPromptly, 0, true, "after a prompt move")
-		expect(Accepted, 0, true, "before its place is taken")
-	})
-}
-
 func TestWhichDenialsCount(t *testing.T) {
 	ann, stranger, anonymous := Client{1, 2, address}, Client{3, 4, address}, Client{2: address}
 	for name, c := range map[string]struct {
