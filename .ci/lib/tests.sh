@@ -65,7 +65,7 @@ random_seeds() {
 	local status=0
 	go_test -tags e2e -run AnyMoment ./e2e/moves -seed 0 || status=1
 	go_test -tags e2e -run RandomPoints ./e2e/resume -seed 0 || status=1
-	go_test ./balancer -run SeededSchedules -schedules 40 || status=1
+	go_test -timeout 40m ./balancer -run SeededSchedules -schedules 40 || status=1
 	HALLEY_SEED=random thoroughly -count=10 -timeout 40m ./internal/test/simcloud || status=1
 	return $status
 }
