@@ -92,7 +92,7 @@ func (rig *socketRig) ready(t *testing.T) {
 func (rig *socketRig) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	found, ok := rig.cases.Load(r.Header.Get("X-Case"))
 	if !ok {
-		io.WriteString(w, "[]") // to a check
+		io.WriteString(w, `[{"channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`) // to a check
 		return
 	}
 	c := found.(*socketCase)
