@@ -13,6 +13,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
@@ -81,6 +82,8 @@ func (p *plainSocket) follow(ctx context.Context, next *cloud.Balancer) error {
 		}
 		for _, m := range messages {
 			switch {
+			case m.Error == string(bayeux.ErrorNoComet): // The move is not over, and the session lives.
+				p.connect()
 			case m.Error != "":
 				return fmt.Errorf("%s: %s", m.Channel, m.Error)
 			case m.Channel != news:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -42,6 +43,9 @@ type Process struct {
 	log  *lines
 	// Written before done is closed, read after.
 	code int
+
+	// isTestOver is set before the final kill, which may cut a line short. From then on, lines are only logged.
+	isTestOver atomic.Bool
 }
 
 // Start starts a process and kills it, if it still lives, when the test ends. Under [MainWithSlots], it first waits
@@ -93,7 +97,7 @@ func (p *Process) read(r io.Reader, onLine func(string), done chan<- struct{}) {
 	s.Buffer(nil, 16<<20)
 	for s.Scan() {
 		p.log.add(s.Text())
-		if onLine != nil {
+		if onLine != nil && !p.isTestOver.Load() {
 			onLine(s.Text())
 		}
 	}
@@ -102,6 +106,7 @@ func (p *Process) read(r io.Reader, onLine func(string), done chan<- struct{}) {
 }
 
 func (p *Process) cleanup() {
+	p.isTestOver.Store(true)
 	p.Signal(syscall.SIGKILL)
 	p.in.Close()
 	<-p.done
