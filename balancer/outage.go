@@ -20,7 +20,7 @@ func outageOf(c *fleet.Comet) upstream.Outage {
 		return upstream.NoOutage
 	case c.IsLost(), isSilent && state == Gone:
 		return upstream.Lost
-	case !isSilent && state == Down:
+	case !isSilent && (state == Down || c.HasJustLeft()):
 		return upstream.OutOfService
 	}
 	return upstream.Paused
@@ -43,6 +43,9 @@ func (b *Balancer) handleCometDown(c *fleet.Comet) {
 		interruptApplication(backendOf(c))
 		return
 	}
+	if c.HasJustLeft() { // No check would notice if it fell silent now.
+		time.AfterFunc(fleet.LeaveGrace, func() { b.handleCometDown(c) })
+	}
 	b.interruptForOutage(c, max(outageOf(c), upstream.OutOfService)) // a new process may be there already
 }
 
@@ -64,7 +67,7 @@ func (b *Balancer) interruptForOutage(c *fleet.Comet, outage upstream.Outage) {
 	to.dismissWaiters()
 	to.permits.CancelWaiters()
 	to.pool.Interrupt(outage)
-	b.fast.interruptRequests(to.pool, outage, c.Is(Gone))
+	b.fast.interruptRequests(to.pool, outage, c.Is(Gone) && outage > upstream.OutOfService)
 	for _, t := range to.tunnels.All() {
 		if ownerOfTunnel(t).bayeux || outage == upstream.Lost {
 			t.CloseNow(tunnel.CometDown)

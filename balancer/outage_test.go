@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -299,4 +301,42 @@ func TestVisitorsLeaveAMaintenancePage(t *testing.T) {
 func (r *testBalancer) giveUp(c *fakeComet) {
 	r.fleet.ReportRefused(r.comet(c))
 	r.interruptForOutage(r.comet(c), upstream.Lost)
+}
+
+func TestPublishWaitsBrieflyForACometThatHasLeft(t *testing.T) {
+	for name, replies := range map[string]bool{"it replies": true, "it falls silent": false} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				arrived := make(chan struct{})
+				isGone := make(chan struct{})
+				c := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+					io.Copy(io.Discard, r.Body)
+					close(arrived)
+					<-isGone
+					if !replies {
+						<-r.Context().Done()
+					}
+					io.WriteString(w, `[{"id":"1","channel":"/a","successful":true}]`)
+				})
+				gossip := gossipOf(c)
+				cfg := quickConfig()
+				cfg.Limits.UpstreamTimeout = time.Hour
+				b := runBalancer(t, cfg, gossip)
+				b.untilState(c, Healthy)
+				go func() {
+					defer close(isGone)
+					<-arrived
+					node := c.node()
+					node.State = cluster.Left
+					gossip.views <- &cluster.View{Nodes: []cluster.Node{node}}
+					time.Sleep(fleet.LeaveGrace / 10)
+				}()
+				began := time.Now()
+				got := b.post(publishBody("1", "x"))
+				if isLost := strings.Contains(got.body, "502::comet_lost"); isLost == replies || time.Since(began) > clientPatience {
+					t.Errorf("got %s after %v", got.body, time.Since(began))
+				}
+			})
+		})
+	}
 }

@@ -107,6 +107,9 @@ func (f *Fleet) applyGossip(v *cluster.View) (found []*Comet) {
 			if n.State == cluster.Left { // its state Leaving may have been skipped
 				c.NoteRelease()
 			}
+			if why == lifecycle.CauseLeft {
+				c.leftAt.Store(new(time.Now()))
+			}
 			f.applyEvent(c, lifecycle.EventGone, why)
 		} else {
 			f.addTombstone(n, why)

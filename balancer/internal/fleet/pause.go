@@ -22,6 +22,15 @@ func (c *Comet) PauseEnd() (end time.Time, ok bool) {
 	return since.Add(MaxPause), true
 }
 
+// LeaveGrace is how long a comet may take for its last replies after it has left the gossip.
+const LeaveGrace = 2 * time.Second
+
+// HasJustLeft reports whether the comet is within its LeaveGrace.
+func (c *Comet) HasJustLeft() bool {
+	at := c.leftAt.Load()
+	return at != nil && time.Since(*at) < LeaveGrace
+}
+
 // IsPaused reports whether the server is down, but may yet return with its logins.
 func (c *Comet) IsPaused() bool {
 	end, isSilent := c.PauseEnd()
