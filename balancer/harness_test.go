@@ -629,15 +629,13 @@ func startForHandOver(t *testing.T, fast bool, cfg Config, comets ...*fakeComet)
 		if !fast {
 			return
 		}
-		r.until("the fast know", func() bool {
-			know := make(chan bool, len(b.fast.loops))
-			b.fast.postToLoops(func(l *fastLoop) { know <- l.stopping })
-			all := true
-			for range b.fast.loops {
-				all = <-know && all
-			}
-			return all
-		})
+		for _, l := range b.fast.loops {
+			r.until("the loop is stopping, or has ended", func() bool {
+				isStopping := make(chan bool, 1)
+				hasEnded := !l.events.Post(func() { isStopping <- l.stopping })
+				return hasEnded || <-isStopping
+			})
+		}
 	}
 }
 
