@@ -70,19 +70,18 @@ func (c *chatter) check(t *testing.T) (refused, dropped, missed int) {
 	return refused, dropped, missed
 }
 
-// moved tells whether the client was between two servers when it was told that a publish
-// was taken, in milliseconds: from shortly before a handshake, when it was told to, to
-// shortly after the subscription that follows it: that and a publish go by connections of
-// their own, and one that overtook it may be answered later.
+// moved reports whether the client was between two servers when a publish was acknowledged, at a time in milliseconds. A move
+// lasts from the failed connect that demands a handshake to the subscription that follows it. Publishes use connections of
+// their own, so their replies may be slightly out of order with both.
 func (c *chatter) moved(at int64) bool {
-	told, overtook := testenv.Bound(250*time.Millisecond).Milliseconds(), testenv.Bound(100*time.Millisecond).Milliseconds()
+	reordering := testenv.Bound(100 * time.Millisecond).Milliseconds()
 	from := int64(0)
 	for _, e := range c.All() {
 		switch {
-		case e.Event == "handshake":
-			from = e.At - told
+		case e.Event == "broken":
+			from = e.At - reordering
 		case e.Event == "subscribed" && from > 0:
-			if from <= at && at <= e.At+overtook {
+			if from <= at && at <= e.At+reordering {
 				return true
 			}
 			from = 0
