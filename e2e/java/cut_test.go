@@ -77,6 +77,7 @@ func TestCutLinkToAJavaServer(t *testing.T) {
 	go func() { ended <- n.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 
+	n.Server().WaitReady()
 	ours := wire.New(t, "http://"+ln.Addr().String()+cloud.Path)
 	ours.MustHandshake()
 	ours.MustSubscribe("/chat/room")

@@ -19,6 +19,9 @@ func joined(t *testing.T, j *peer.Java, m *cloud.Comet, url string) {
 	t.Helper()
 	j.Joined(proc.Patience, url)
 	proc.Until(t, proc.Patience, j.Name+" has joined "+m.Name, func() error {
+		if m.Counter("halley_oort_links", `state="joined"`) == 0 {
+			return errNone // The comet has not seen the reply to its own join, and may still decline clients.
+		}
 		for line := range strings.Lines(m.Log()) {
 			if strings.Contains(line, "comet has joined") && strings.Contains(line, j.URL) {
 				return nil
