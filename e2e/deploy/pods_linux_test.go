@@ -95,7 +95,7 @@ func installAndRollOut(r *release) {
 	if n := strings.Count(logs, "\n") - strings.Count(logs, `"level":"info"`); n > 20 || strings.Contains(logs, `"level":"error"`) {
 		r.Errorf("the store has logged errors, or more than a few warnings:\n%s", logs)
 	}
-	r.rollOut("deploy/halley-comet", 45*time.Second, "silence<3s, hit>0", "--resume")
+	r.rollOut("deploy/halley-comet", 45*time.Second, "silence<3s, hit=0, moved>=40", "--resume")
 	r.rollOut("deploy/halley-balancer", 40*time.Second, "silence<3s, hit>0", "--resume")
 }
 
