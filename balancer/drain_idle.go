@@ -11,7 +11,7 @@ import (
 )
 
 // A polling client gets its turn when it sends a poll, which on a quiet site is rare. So a drain ends the polls that a comet
-// holds, in the way in which a stopping balancer does: the comet either responds, or keeps the messages for the next poll. Other
+// holds, by half-closing their connections: the comet either responds, or keeps the messages for the next poll. Other
 // servers could lose a message, so their polls are waited for.
 
 // idlePollAge is how long a poll from before the drain is left alone, because the comet may be about to respond to it.
@@ -49,7 +49,7 @@ func (dr *drain) idleBefore(now time.Time) time.Time {
 // releaseIdlePolls ends up to most polls that were sent by a time, and returns their number. The event loops need not
 // look at the time, because they send no polls to a draining comet.
 func (b *Balancer) releaseIdlePolls(to *upstream.Pool, most int, sentBy time.Time) int {
-	n := to.ReleaseIdlePolls(most, sentBy)
+	n := to.HalfClosePolls(most, sentBy)
 	if b.fast == nil {
 		return n
 	}
@@ -57,7 +57,7 @@ func (b *Balancer) releaseIdlePolls(to *upstream.Pool, most int, sentBy time.Tim
 	for _, l := range b.fast.loops {
 		release := func() {
 			if p := l.pools[to]; p != nil {
-				released <- p.ReleasePolls(most - n)
+				released <- p.HalfClosePolls(most - n)
 			} else {
 				released <- 0
 			}
@@ -69,7 +69,7 @@ func (b *Balancer) releaseIdlePolls(to *upstream.Pool, most int, sentBy time.Tim
 	return n
 }
 
-// isEndedPoll reports whether a poll has failed because it was ended in this way. fail may be nil. Such a poll must not
+// isEndedPoll reports whether a poll has failed because a drain or a stop has ended it. fail may be nil. Such a poll must not
 // dismiss its client, because a late response to it may still bring messages.
 func isEndedPoll(fail *upstream.Failure) bool {
 	return fail != nil && (fail.Stage == upstream.Released || fail.Stage == upstream.StillHeld)

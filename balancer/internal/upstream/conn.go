@@ -26,6 +26,7 @@ type Conn struct {
 	held       bool   // it carries a poll that the comet may hold
 	hurried    bool   // as in Request; not used in an event loop
 	spoiled    bool   // not reusable: the request was sent only in part, answered early, or abandoned
+	halfClosed bool   // see halfClose; like spoiled, it is guarded by Pool.mu while a goroutine waits for the answer
 	PeerClosed bool   // the comet has closed it, and sends no more than what is there to read
 
 	sentAt    time.Time // when the current request was sent; not used in an event loop
@@ -127,6 +128,7 @@ func (c *Conn) isReusable() bool {
 // flight is still read, or its messages would be lost.
 func (c *Conn) halfClose() {
 	c.spoiled = true
+	c.halfClosed = true
 	if c.blocking != nil {
 		tunnel.CloseWrite(c.Conn)
 		return

@@ -44,7 +44,7 @@ type looped struct {
 	buf      []byte
 	State    connState
 	endures  Outage // as in Request
-	released bool   // half-closed by releasePoll; an answer may still be in flight
+	released bool   // releasePoll has limited the wait for the answer
 }
 
 // Receiver waits for the answer to a request that was sent by an event loop. It is an [AnswerHandler] or an [UpgradeHandler], and
@@ -269,7 +269,7 @@ func (c *Conn) readAnswer() {
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
 		return
-	case err != nil && before == 0 && c.released:
+	case err != nil && before == 0 && c.halfClosed:
 		c.failRequest(Released, ErrInterrupted)
 		return
 	case err != nil && before > 0:
@@ -294,7 +294,7 @@ func (c *Conn) readAnswer() {
 			c.readAnswer() // read the EOF now: no further event will report it
 		}
 		return
-	case c.released && isEmptyPollEnd(a, err):
+	case c.halfClosed && isEmptyPollEnd(a, err):
 		c.failRequest(Released, ErrInterrupted)
 		return
 	case a.Status == http.StatusSwitchingProtocols && c.trySwitch(a, data):

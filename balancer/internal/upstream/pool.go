@@ -244,24 +244,33 @@ func (p *Pool) InterruptPolls() {
 }
 
 // ReleasePolls releases up to most held polls and returns how many it released.
-func (p *Pool) ReleasePolls(most int) int {
-	return p.releasePolls(most, func(*Conn) bool { return true })
-}
-
-// ReleaseIdlePolls is ReleasePolls for the polls that were sent by a time, and do not ask for a response at once.
-func (p *Pool) ReleaseIdlePolls(most int, sentBy time.Time) int {
-	return p.releasePolls(most, func(w *Conn) bool { return !w.hurried && !w.sentAt.After(sentBy) })
-}
-
-func (p *Pool) releasePolls(most int, matches func(*Conn) bool) (n int) {
+func (p *Pool) ReleasePolls(most int) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for w := range p.waiting {
 		if n == most {
 			break
 		}
-		if w.held && !w.interrupted && matches(w) {
+		if w.held && !w.interrupted {
 			w.interrupt(Released)
+			n++
+		}
+	}
+	return n
+}
+
+// HalfClosePolls asks the comet to end up to most held polls that were sent by a time, and returns their number. Unlike
+// ReleasePolls, it leaves their deadlines alone, because a comet that is paused may still write messages to them.
+func (p *Pool) HalfClosePolls(most int, sentBy time.Time) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for w, out := range p.waiting {
+		if n == most {
+			break
+		}
+		isIdlePoll := w.held && !w.hurried && out.Stream == nil && !w.sentAt.After(sentBy)
+		if isIdlePoll && !w.interrupted && !w.halfClosed {
+			w.halfClose()
 			n++
 		}
 	}

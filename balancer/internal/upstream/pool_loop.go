@@ -149,3 +149,15 @@ func (p *LoopPool) ReleasePolls(most int) (n int) {
 	}
 	return n
 }
+
+// HalfClosePolls is the counterpart of [Pool.HalfClosePolls], for polls of any age.
+func (p *LoopPool) HalfClosePolls(most int) (n int) {
+	for w := p.First; w != nil && n < most; w = w.Next {
+		isHeldPoll := w.Client != nil && w.held && w.State == ConnWaiting
+		if isHeldPoll && !w.halfClosed {
+			w.halfClose()
+			n++
+		}
+	}
+	return n
+}

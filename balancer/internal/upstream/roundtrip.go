@@ -148,6 +148,9 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 			why = StillHeld
 		}
 	}
+	if stop == nil && c.hasEndedWithoutMessages(err) {
+		stop = &Failure{Stage: Released, Err: ErrInterrupted}
+	}
 	if stop == nil && err == nil {
 		if c.Upload != nil {
 			c.Upload.noteAnswerBegun()
@@ -164,7 +167,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 		return &Failure{Stage: ClientBroke, Err: c.ClientErr}
 	case woken:
 		return &Failure{Stage: why, Err: ErrInterrupted}
-	case errors.Is(err, os.ErrDeadlineExceeded) && !c.spoiled:
+	case errors.Is(err, os.ErrDeadlineExceeded) && (!c.spoiled || c.halfClosed):
 		return &Failure{Stage: Timeout, Err: fmt.Errorf("no response within %v", wait)}
 	default:
 		return c.noAnswerFailure(err, cut)
@@ -187,15 +190,15 @@ func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
 	}
 	c.halfClose()
 	c.Conn.SetReadDeadline(time.Now().Add(c.Pool.pollReleaseTimeout()))
-	first, err := c.Source.Next()
-	if err != nil {
-		return nil, err
+	return c.Source.Next()
+}
+
+// hasEndedWithoutMessages reports whether the comet has heeded a half-close. err is that of the first read.
+func (c *Conn) hasEndedWithoutMessages(err error) bool {
+	if !c.halfClosed || errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
 	}
-	if isEmptyPollEnd(ReadAnswer(first.Bytes())) {
-		first.Free()
-		return nil, ErrInterrupted
-	}
-	return first, nil
+	return err != nil || isEmptyPollEnd(ReadAnswer(c.first.Bytes()))
 }
 
 // ErrInterrupted is the error of a request whose wait was interrupted.

@@ -45,7 +45,7 @@ const (
 	Timeout
 	// Down: the comet went down while its answer was awaited.
 	Down
-	// Released: the balancer is stopping, and released a held poll or did not send it.
+	// Released: a stop or a drain has ended a held poll, or a stop has kept it from being sent.
 	Released
 	// StillHeld: the balancer released a poll, but the comet still holds it.
 	StillHeld
