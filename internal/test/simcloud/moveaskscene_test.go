@@ -174,12 +174,6 @@ func (s *askScene) beginMoves(why occasion) {
 	}
 }
 
-func (s *askScene) beginDrain(k *simcloud.Comet) {
-	if err := s.Balancers[0].Drain(k.Name(), false); err != nil {
-		s.Fatal(err)
-	}
-}
-
 // awaitMoves waits for the end of what beginMoves has begun, and of all stops.
 func (s *askScene) awaitMoves(why occasion) {
 	s.Helper()

@@ -278,11 +278,15 @@ func (s *moveScene) expectContinued(clients ...*simcloud.Client) {
 // drain has the first balancer drain a comet, and waits until it has no clients.
 func (s *moveScene) drain(k *simcloud.Comet) {
 	s.Helper()
-	if err := s.Balancers[0].Drain(k.Name(), false); err != nil {
-		s.Fatal(err)
-	}
+	s.beginDrain(k)
 	s.Until(k.Name()+" is drained", func() bool {
 		d := s.Balancers[0].StatusOf(k).Drain
 		return d != nil && d.Done && k.Server.Sessions() == 0
 	})
+}
+
+func (s *moveScene) beginDrain(k *simcloud.Comet) {
+	if err := s.Balancers[0].Drain(k.Name(), false); err != nil {
+		s.Fatal(err)
+	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Each schedule combines troubles of which none is a reason to end a session. So all sessions must continue, with every
-// message once and in order.
+// message once and in order. mayHandshake has the one exception.
 func TestSessionsContinueThroughSeededSchedules(t *testing.T) {
 	t.Parallel()
 	rounds := testenv.Rounds(6, 60)
@@ -58,6 +58,9 @@ type moveSchedule struct {
 	talkers map[*poller]*talker
 	events  []scheduledEvent
 	bursts  []*feed
+
+	paused         *simcloud.Comet // This is nil if no pause is planned.
+	changesCluster bool            // A comet joins or leaves.
 }
 
 type scheduledEvent struct {
@@ -125,6 +128,7 @@ func (s *moveSchedule) planSlowBackend(time.Duration) {
 
 func (s *moveSchedule) planJoin(at time.Duration) {
 	var joiner *simcloud.Comet
+	s.changesCluster = true
 	s.add(at, "a comet joins", func() { joiner = s.StartComet(s.options...) })
 	s.add(at+500*time.Millisecond, "the new comet publishes if all are linked to it", func() {
 		isUnlinked := func(k *simcloud.Comet) bool { return k != joiner && !k.LinkedTo(joiner) }
@@ -135,11 +139,13 @@ func (s *moveSchedule) planJoin(at time.Duration) {
 }
 
 func (s *moveSchedule) planLeave(at time.Duration) {
+	s.changesCluster = true
 	s.add(at, "a comet leaves", func() { s.stopping.Go(s.leaver.Stop) })
 }
 
 func (s *moveSchedule) planPause(at time.Duration) {
 	k := []*simcloud.Comet{s.old, s.staying[0], s.third}[s.Rand.IntN(3)]
+	s.paused = k
 	s.add(at, k.Name()+" pauses", k.Freeze)
 	s.add(at+s.Between(time.Second, longestOutage), k.Name()+" resumes", k.Heal)
 }
@@ -166,7 +172,7 @@ func (s *moveSchedule) play() {
 
 func (s *moveSchedule) check() {
 	s.finish(s.Clients...)
-	s.expectContinued(s.Clients...)
+	s.expectContinued(slices.DeleteFunc(slices.Clone(s.Clients), s.mayHandshake)...)
 	for _, k := range s.Clients {
 		if errors.Is(k.Errors(), client.ErrTimeout) {
 			s.Errorf("%s has waited for more than %v: %v", k.Name(), replyLimit, k.Errors())
@@ -186,6 +192,13 @@ func (s *moveSchedule) check() {
 			s.Errorf("%s has kept its session although a subscribe has failed", p.name)
 		}
 	}
+}
+
+// mayHandshake reports whether a limit of WebSockets that the balancer cannot keep open applies, as is true of all in virtual
+// time. A paused comet learns of no change in the cluster, so its links may stay in doubt for longer than such a session waits
+// for its release. The client may also return to a new comet, which has never heard of the paused one.
+func (s *moveSchedule) mayHandshake(k *simcloud.Client) bool {
+	return k.Transport == client.WebSocket && s.paused == s.old && s.changesCluster
 }
 
 // talker is a poller that polls, publishes and subscribes in turn, so that each kind of request meets each step of a move.

@@ -1,0 +1,78 @@
+package simcloud_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/test/simcloud"
+)
+
+// newSceneBeforeADrain starts three comets, of which old has a client of each kind.
+func newSceneBeforeADrain(c *simcloud.Cloud) (s *moveScene, old *simcloud.Comet) {
+	s = newMoveScene(c, 1)
+	s.addClients(len(clientKinds))
+	c.AddComets(2, s.options...)
+	return s, c.Comets[0]
+}
+
+// A drain ends idle polls. A comet that does not notice, because it is paused or unreachable, still writes messages to them.
+func TestPollsThatADrainEndsOutlastAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, isPaused := range []bool{true, false} {
+		for _, outage := range []time.Duration{time.Second, 3 * time.Second, longestOutage} {
+			t.Run(fmt.Sprintf("paused=%t,%v", isPaused, outage), func(t *testing.T) {
+				t.Parallel()
+				simcloud.Test(t, func(c *simcloud.Cloud) {
+					s, old := newSceneBeforeADrain(c)
+					s.beginDrain(old)
+					time.Sleep(200 * time.Millisecond) // The drain has begun, but still leaves the polls alone.
+					path := old.Port(simcloud.BayeuxPort).With(c.Balancers[0].Host)
+					if isPaused {
+						old.Freeze()
+					} else {
+						path.Swallow()
+					}
+					s.feedFrom(time.Second/4, c.Comets...)
+					time.Sleep(outage)
+					old.Heal()
+					path.Heal()
+					s.drain(old)
+					s.finish(c.Clients...)
+					s.expectContinued(c.Clients...)
+				})
+			})
+		}
+	}
+}
+
+// Sessions wait for the link. That of a WebSocket which the balancer cannot keep open, as is true of all in virtual time,
+// waits only for 2 s, and is then drained.
+func TestDrainWhileALinkIsDown(t *testing.T) {
+	t.Parallel()
+	for outage, webSocketSessions := range map[time.Duration]int{1500 * time.Millisecond: 1, longestOutage: 2} {
+		t.Run(fmt.Sprint(outage), func(t *testing.T) {
+			t.Parallel()
+			simcloud.Test(t, func(c *simcloud.Cloud) {
+				s, old := newSceneBeforeADrain(c)
+				s.feedFrom(time.Second/4, old)
+				link := c.Comets[1].Port(simcloud.BayeuxPort).With(old.Host)
+				link.Freeze()
+				link.Cut()
+				s.beginDrain(old)
+				time.Sleep(outage)
+				link.Heal()
+				s.drain(old)
+				s.finish(c.Clients...)
+				for _, k := range c.Clients {
+					if k.Transport != client.WebSocket {
+						s.expectContinued(k)
+					} else if k.Handshakes() != webSocketSessions {
+						c.Errorf("%s has begun %d sessions, want %d", k.Name(), k.Handshakes(), webSocketSessions)
+					}
+				}
+			})
+		})
+	}
+}
