@@ -30,7 +30,7 @@ func (m *drainManager) endIdlePolls(ctx context.Context, dr *drain) {
 		}
 		now := time.Now()
 		most := min(dr.room(s), int(endings.TokensAt(now)))
-		if n := m.releaseIdlePolls(pool, most, dr.idleBefore(now)); n > 0 {
+		if n := m.halfClosePolls(pool, most, dr.idleBefore(now)); n > 0 {
 			endings.AllowN(now, n)
 			dr.lastPoll.Store(now.UnixNano())
 		}
@@ -46,9 +46,9 @@ func (dr *drain) idleBefore(now time.Time) time.Time {
 	return dr.began
 }
 
-// releaseIdlePolls ends up to most polls that were sent by a time, and returns their number. The event loops need not
+// halfClosePolls ends up to most polls that were sent by a time, and returns their number. The event loops need not
 // look at the time, because they send no polls to a draining comet.
-func (b *Balancer) releaseIdlePolls(to *upstream.Pool, most int, sentBy time.Time) int {
+func (b *Balancer) halfClosePolls(to *upstream.Pool, most int, sentBy time.Time) int {
 	n := to.HalfClosePolls(most, sentBy)
 	if b.fast == nil {
 		return n

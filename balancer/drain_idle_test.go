@@ -43,7 +43,7 @@ func TestEndedIdlePollWaitsForItsComet(t *testing.T) {
 					response, err := b.do(http.MethodPost, "/cometd", connectBody("1", a.clientID()))
 					results <- requestResult{response, err}
 				}()
-				endPolls := func() int { return b.releaseIdlePolls(backendOf(b.comet(a)).pool, 1, time.Now()) }
+				endPolls := func() int { return b.halfClosePolls(backendOf(b.comet(a)).pool, 1, time.Now()) }
 				b.until("the poll is ended", func() bool { return polls.Load() == 1 && endPolls() == 1 })
 				if endPolls() != 0 {
 					t.Error("the poll was ended twice")

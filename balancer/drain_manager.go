@@ -24,10 +24,10 @@ type drainManager struct {
 	metrics *metrics
 	members Members // nil without gossip
 	peers   *peerSet
-	// These are the Balancer's Comets, endPolls and releaseIdlePolls.
-	statusOfComets   func() []CometStatus
-	endPolls         func(to *upstream.Pool, keepsSessions bool)
-	releaseIdlePolls func(to *upstream.Pool, most int, sentBy time.Time) int
+	// These are the Balancer's Comets, endPolls and halfClosePolls.
+	statusOfComets func() []CometStatus
+	endPolls       func(to *upstream.Pool, keepsSessions bool)
+	halfClosePolls func(to *upstream.Pool, most int, sentBy time.Time) int
 
 	wake   chan struct{} // buffer 1
 	active atomic.Int64  // comets that are being emptied
@@ -45,7 +45,7 @@ type drainManager struct {
 func newDrainManager(b *Balancer, members Members) *drainManager {
 	return &drainManager{
 		live: b.live, log: b.log, metrics: b.metrics, members: members, peers: newPeerSet(members),
-		statusOfComets: b.Comets, endPolls: b.endPolls, releaseIdlePolls: b.releaseIdlePolls,
+		statusOfComets: b.Comets, endPolls: b.endPolls, halfClosePolls: b.halfClosePolls,
 		wake: make(chan struct{}, 1), rebalancer: rebalancer{requested: make(chan struct{}, 1)},
 	}
 }

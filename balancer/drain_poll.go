@@ -278,8 +278,7 @@ func (rq *request) rewriteAnswer(messages []bayeux.Message) {
 // answer them itself, or a message in flight could be lost. Their clients then poll again, and are moved at once.
 func (b *Balancer) endPolls(to *upstream.Pool, keepsSessions bool) {
 	if keepsSessions {
-		to.ReleasePolls(math.MaxInt)
-		b.fast.forLoopPools(to, func(p *upstream.LoopPool) { p.ReleasePolls(math.MaxInt) })
+		b.halfClosePolls(to, math.MaxInt, time.Now())
 		return
 	}
 	to.InterruptPolls()

@@ -124,16 +124,19 @@ func (c *Conn) isReusable() bool {
 	return c.first == nil && len(c.ahead) == 0 && !c.Source.AtEOF() && c.Conn.SetDeadline(time.Time{}) == nil
 }
 
-// halfClose half-closes the connection to tell the comet that no answer is wanted. An answer already in
-// flight is still read, or its messages would be lost.
+// halfClose half-closes the TCP connection to tell the comet to end a poll. It does not block. The answer is still read,
+// or its messages would be lost.
 func (c *Conn) halfClose() {
 	c.spoiled = true
 	c.halfClosed = true
-	if c.blocking != nil {
+	switch {
+	case c.blocking == nil:
+		_ = c.Sock.CloseWrite() // even if this fails, the connection is read to its end
+	case c.counter != nil: // A comet reads nothing while it holds a poll, so it would not notice the close_notify of TLS.
+		tunnel.CloseWrite(c.counter.Conn)
+	default:
 		tunnel.CloseWrite(c.Conn)
-		return
 	}
-	_ = c.Sock.CloseWrite() // even if this fails, the connection is read to its end
 }
 
 // isEmptyPollEnd reports whether an answer merely ends an abandoned poll and carries no messages.

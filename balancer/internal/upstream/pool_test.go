@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bufio"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -321,6 +322,19 @@ func TestReleasedAfterItWasSent(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	w.Close()
+}
+
+func TestHalfCloseUnderTLSEndsTheTCPStream(t *testing.T) {
+	t.Parallel()
+	w, other := NewPool(t, nil).Take(true)
+	defer w.Close()
+	w.counter = &countingConn{Conn: w.Conn}
+	w.Conn = tls.Client(w.counter, new(tls.Config))
+	w.halfClose()
+	other.SetReadDeadline(time.Now().Add(10 * time.Second))
+	if _, err := other.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("the comet's socket reports %v, want its end", err)
+	}
 }
 
 // A system that counts acknowledged bytes shows that on a new connection.

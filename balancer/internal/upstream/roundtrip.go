@@ -158,7 +158,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 		c.Conn.SetReadDeadline(time.Now().Add(c.Pool.limits().AnswerTime))
 		return nil
 	}
-	cut := c.spoiled // by sendRequest, and not by the end of the upload
+	cut := c.spoiled // The end of the upload must not count.
 	c.EndUpload()
 	switch {
 	case stop != nil:
@@ -193,7 +193,7 @@ func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
 	return c.Source.Next()
 }
 
-// hasEndedWithoutMessages reports whether the comet has heeded a half-close. err is that of the first read.
+// hasEndedWithoutMessages reports whether a half-closed poll is over, with nothing to pass on. err is that of the first read.
 func (c *Conn) hasEndedWithoutMessages(err error) bool {
 	if !c.halfClosed || errors.Is(err, os.ErrDeadlineExceeded) {
 		return false

@@ -47,6 +47,28 @@ func TestPollsThatADrainEndsOutlastAnOutage(t *testing.T) {
 	}
 }
 
+func TestPollsOutlastAPauseAtTheEndOfADrain(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s := &moveScene{Cloud: c, firstSessions: map[*simcloud.Client]string{}}
+		old := c.AddComets(1)[0]
+		b := c.AddBalancer(func(cfg *simcloud.BalancerConfig) { cfg.Balancer.DrainTime = time.Second })
+		poller := b.AddClient(client.LongPolling, []string{plainChannel})
+		s.settleUsers()
+		c.AddComets(1)
+		s.beginDrain(old)
+		time.Sleep(200 * time.Millisecond)
+		old.Freeze()
+		s.pause.Store(int64(time.Second / 4))
+		s.startFeed(old, plainChannel)
+		time.Sleep(longestOutage)
+		old.Heal()
+		s.drain(old)
+		s.finish(poller)
+		s.expectContinued(poller)
+	})
+}
+
 // Sessions wait for the link. That of a WebSocket which the balancer cannot keep open, as is true of all in virtual time,
 // waits only for 2 s, and is then drained.
 func TestDrainWhileALinkIsDown(t *testing.T) {
