@@ -16,7 +16,7 @@ import (
 )
 
 // Each schedule combines troubles of which none is a reason to end a session. So all sessions must continue, with every
-// message once and in order. mayHandshake has the one exception.
+// message once and in order.
 func TestSessionsContinueThroughSeededSchedules(t *testing.T) {
 	t.Parallel()
 	rounds := testenv.Rounds(6, 60)
@@ -59,8 +59,7 @@ type moveSchedule struct {
 	events  []scheduledEvent
 	bursts  []*feed
 
-	paused         *simcloud.Comet // This is nil if no pause is planned.
-	changesCluster bool            // A comet joins or leaves.
+	pauseEnds time.Duration // This is 0 if no comet pauses.
 }
 
 type scheduledEvent struct {
@@ -112,7 +111,7 @@ func (s *moveSchedule) add(at time.Duration, what string, do func()) {
 func (s *moveSchedule) plan() {
 	const beginning = 200 * time.Millisecond
 	s.add(beginning, "sessions begin to leave", func() { s.beginMoves(s.why) })
-	for _, trouble := range []func(time.Duration){s.planSlowBackend, s.planJoin, s.planLeave, s.planPause, s.planStoreOutage, s.planBurst} {
+	for _, trouble := range []func(time.Duration){s.planSlowBackend, s.planJoin, s.planPause, s.planLeave, s.planStoreOutage, s.planBurst} {
 		if s.Rand.IntN(3) > 0 {
 			latest := []time.Duration{2 * beginning, 3 * time.Second}[s.Rand.IntN(2)]
 			trouble(s.Between(0, latest))
@@ -128,7 +127,6 @@ func (s *moveSchedule) planSlowBackend(time.Duration) {
 
 func (s *moveSchedule) planJoin(at time.Duration) {
 	var joiner *simcloud.Comet
-	s.changesCluster = true
 	s.add(at, "a comet joins", func() { joiner = s.StartComet(s.options...) })
 	s.add(at+500*time.Millisecond, "the new comet publishes if all are linked to it", func() {
 		isUnlinked := func(k *simcloud.Comet) bool { return k != joiner && !k.LinkedTo(joiner) }
@@ -138,16 +136,17 @@ func (s *moveSchedule) planJoin(at time.Duration) {
 	})
 }
 
+// planLeave waits for the end of a pause, because the two together can end a session: a comet that leaves does not wait for a
+// move that is stalled after its Cut. TestLinkThatLosesMessagesAfterTheCutEndsTheSession has such a broken link.
 func (s *moveSchedule) planLeave(at time.Duration) {
-	s.changesCluster = true
-	s.add(at, "a comet leaves", func() { s.stopping.Go(s.leaver.Stop) })
+	s.add(max(at, s.pauseEnds), "a comet leaves", func() { s.stopping.Go(s.leaver.Stop) })
 }
 
 func (s *moveSchedule) planPause(at time.Duration) {
 	k := []*simcloud.Comet{s.old, s.staying[0], s.third}[s.Rand.IntN(3)]
-	s.paused = k
 	s.add(at, k.Name()+" pauses", k.Freeze)
-	s.add(at+s.Between(time.Second, longestOutage), k.Name()+" resumes", k.Heal)
+	s.pauseEnds = at + s.Between(time.Second, longestOutage)
+	s.add(s.pauseEnds, k.Name()+" resumes", k.Heal)
 }
 
 func (s *moveSchedule) planStoreOutage(at time.Duration) {
@@ -172,7 +171,7 @@ func (s *moveSchedule) play() {
 
 func (s *moveSchedule) check() {
 	s.finish(s.Clients...)
-	s.expectContinued(slices.DeleteFunc(slices.Clone(s.Clients), s.mayHandshake)...)
+	s.expectContinued(s.Clients...)
 	for _, k := range s.Clients {
 		if errors.Is(k.Errors(), client.ErrTimeout) {
 			s.Errorf("%s has waited for more than %v: %v", k.Name(), replyLimit, k.Errors())
@@ -192,13 +191,6 @@ func (s *moveSchedule) check() {
 			s.Errorf("%s has kept its session although a subscribe has failed", p.name)
 		}
 	}
-}
-
-// mayHandshake reports whether a limit of WebSockets that the balancer cannot keep open applies, as is true of all in virtual
-// time. A paused comet learns of no change in the cluster, so its links may stay in doubt for longer than such a session waits
-// for its release. The client may also return to a new comet, which has never heard of the paused one.
-func (s *moveSchedule) mayHandshake(k *simcloud.Client) bool {
-	return k.Transport == client.WebSocket && s.paused == s.old && s.changesCluster
 }
 
 // talker is a poller that polls, publishes and subscribes in turn, so that each kind of request meets each step of a move.
