@@ -101,6 +101,7 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 		b.warnAfterCheck(c, facts)
 		c.NoteApplication(!facts.NoApplication)
 		b.fleet.NoteAPI(c, facts.API)
+		backendOf(c).pool.BehindProxy.Store(facts.BehindProxy)
 	}
 	return result, facts.Tag, err
 }

@@ -142,7 +142,7 @@ func (m *drainManager) pollPause(dr *drain) time.Duration {
 
 // DrainStatus is the progress of draining a comet, as far as this balancer moves its clients.
 type DrainStatus struct {
-	// Began is when draining began, Deadline when polls that are still held are cut off.
+	// Began is when draining began, Deadline when its time is over.
 	Began    time.Time `json:"began"`
 	Deadline time.Time `json:"deadline"`
 	// Polls and Tunnels count the clients that have left, with or without their sessions, over long-polling and over WebSocket.

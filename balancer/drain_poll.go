@@ -276,13 +276,15 @@ func (rq *request) rewriteAnswer(messages []bayeux.Message) {
 
 // endPolls ends the polls that a comet still holds near the end of its drain. If their sessions are to go on, the comet must
 // answer them itself, or a message in flight could be lost. Their clients then poll again, and are moved at once.
+// A comet that cannot be asked to answer is waited for.
 func (b *Balancer) endPolls(to *upstream.Pool, keepsSessions bool) {
-	if keepsSessions {
+	switch {
+	case !keepsSessions:
+		to.InterruptPolls()
+		b.fast.forLoopPools(to, (*upstream.LoopPool).InterruptPolls)
+	case to.CanHalfClose():
 		b.halfClosePolls(to, math.MaxInt, time.Now())
-		return
 	}
-	to.InterruptPolls()
-	b.fast.forLoopPools(to, (*upstream.LoopPool).InterruptPolls)
 }
 
 // forceDismissal answers a poll that is broken off at the end of a drain and cannot be sent

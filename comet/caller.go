@@ -2,6 +2,8 @@ package comet
 
 import (
 	"bytes"
+	"net"
+	"strconv"
 
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
@@ -87,4 +89,16 @@ func (x *exchange) mayOpenLink(ext bayeux.RawJSON) bool {
 		return false
 	}
 	return true
+}
+
+// addPeerPortHeader lets a balancer's health check find out whether it has come through a proxy.
+func addPeerPortHeader(ctx *fasthttp.RequestCtx) {
+	if string(ctx.UserAgent()) != endpoint.CheckAgent {
+		return
+	}
+	port := 0
+	if peer, ok := ctx.RemoteAddr().(*net.TCPAddr); ok {
+		port = peer.Port
+	}
+	ctx.Response.Header.Set(endpoint.PeerPortHeader, strconv.Itoa(port))
 }

@@ -28,6 +28,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 			s.refuseRequest(ctx, RefusedPanic, fasthttp.StatusInternalServerError, "internal error")
 		}
 	}()
+	addPeerPortHeader(ctx)
 	if !s.readWholeRequest(ctx) || (s.intercept != nil && s.intercept(ctx)) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"syscall"
 	"time"
@@ -94,6 +95,7 @@ type Facts struct {
 	NeedsLogin    bool // the Bayeux endpoint has asked for a login, or redirected
 	NoApplication bool // see [endpoint.PagesHeader]
 	NoEndpoint    bool // see Settings.FindEndpoint
+	BehindProxy   bool // see [endpoint.PeerPortHeader]
 }
 
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
@@ -257,7 +259,11 @@ func (c *checker) post(messages string) ([]bayeux.Message, error) {
 
 func (c *checker) roundTrip(method, path, body string) (status int, answer []byte, err error) {
 	c.status, c.askedEndpoint = 0, method == http.MethodPost
-	req, err := http.NewRequestWithContext(c.ctx, method, c.origin+path, strings.NewReader(body))
+	var ownPort string
+	ctx := httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{
+		GotConn: func(got httptrace.GotConnInfo) { _, ownPort, _ = net.SplitHostPort(got.Conn.LocalAddr().String()) },
+	})
+	req, err := http.NewRequestWithContext(ctx, method, c.origin+path, strings.NewReader(body))
 	if err != nil {
 		return 0, nil, err
 	}
@@ -277,6 +283,9 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 	c.location = resp.Header.Get("Location")
 	c.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
 	c.NoApplication = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
+	if seenPort := resp.Header.Get(endpoint.PeerPortHeader); seenPort != "" {
+		c.BehindProxy = seenPort != ownPort
+	}
 	c.cookies.store(resp.Cookies())
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err == nil {

@@ -119,7 +119,7 @@ func (c *Conn) noteFailedDial(err error) Stage {
 
 // releasePoll half-closes a held poll, and limits the wait for its end. A poll that cannot be ended in that way is still held.
 func (c *Conn) releasePoll() {
-	if !c.Pool.HeedsHalfClose.Load() {
+	if !c.Pool.CanHalfClose() {
 		c.reportStillHeld()
 		return
 	}

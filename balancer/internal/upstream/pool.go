@@ -37,6 +37,8 @@ type Pool struct {
 	IdleInLoops atomic.Int32 // idle connections of the event loops
 	// HeedsHalfClose says that the server ends a held poll, and keeps its messages, when the connection is half-closed.
 	HeedsHalfClose atomic.Bool
+	// BehindProxy says that the connections may end at a proxy, and not at the server.
+	BehindProxy atomic.Bool
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -258,6 +260,10 @@ func (p *Pool) ReleasePolls(most int) (n int) {
 	}
 	return n
 }
+
+// CanHalfClose reports whether a half-close ends a held poll without losing messages. A proxy may hide it from the server,
+// or take it for an abort and drop a response that is on its way.
+func (p *Pool) CanHalfClose() bool { return p.HeedsHalfClose.Load() && !p.BehindProxy.Load() }
 
 // HalfClosePolls asks the comet to end up to most held polls that were sent by a time, and returns their number. Unlike
 // ReleasePolls, it leaves their deadlines alone, because a comet that is paused may still write messages to them.

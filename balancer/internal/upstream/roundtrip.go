@@ -185,7 +185,7 @@ func (p *Pool) pollReleaseTimeout() time.Duration {
 // releaseAndRead half-closes the connection and waits for an answer that may already be in flight. It returns
 // os.ErrDeadlineExceeded if the comet still holds the poll.
 func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
-	if !c.Pool.HeedsHalfClose.Load() {
+	if !c.Pool.CanHalfClose() {
 		return nil, os.ErrDeadlineExceeded
 	}
 	c.halfClose()
