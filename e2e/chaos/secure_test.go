@@ -62,7 +62,7 @@ func TestFaultsOverTLS(t *testing.T) {
 			front.Takes(third.Name)
 			audit := begin(t, url, "--ca-file", authority.File, "--duration", "10m")
 			audit.entered(t)
-			drain(t, front, "drain", first.Name)
+			drain(t, front, "drain", first.Name, "--wait")
 			hear(t, all, "after the drain", 1)
 			drain(t, front, "undrain", first.Name)
 			front.Takes(first.Name)
