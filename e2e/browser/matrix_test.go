@@ -3,6 +3,7 @@
 package browser
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/matrix"
@@ -28,10 +29,19 @@ func TestMatrix(t *testing.T) {
 
 func runMatrix(t *testing.T, clients []peer.Options) {
 	b := peer.StartBrowser(t)
+	// Tabs that load together all finish at the end, so each client's time to connect would include the loading of all.
+	var loading sync.Mutex
+	openInTurn := func(tb testing.TB, o peer.Options) *peer.Client {
+		loading.Lock()
+		defer loading.Unlock()
+		c := b.Open(tb, o)
+		c.Opened()
+		return c
+	}
 	var all []matrix.Kind
 	for _, o := range clients {
 		o.Jar = "all" // the comets are many
-		k := matrix.Kind{Options: o, Start: b.Open, HasAck: o.Project != "faye"}
+		k := matrix.Kind{Options: o, Start: openInTurn, HasAck: o.Project != "faye"}
 		if o.Page != "" {
 			k.Comet = []string{"--origins", o.Page}
 			// CometD's client takes a failed handshake for a browser that cannot ask another origin, and

@@ -132,6 +132,12 @@ func (h *Host) Open(tb testing.TB, o Options) *Client {
 	return c
 }
 
+// Opened waits until a tab has loaded its page and started its client.
+func (c *Client) Opened() {
+	c.tb.Helper()
+	c.await(c.tb, proc.Patience, 0, c.Name+" has started", func(e Event) bool { return e.Event == "opened" })
+}
+
 // Leave makes a tab leave its page, with the session kept for the next one.
 func (c *Client) Leave() {
 	c.tb.Helper()
