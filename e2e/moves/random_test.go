@@ -146,6 +146,7 @@ func (s *storm) start(i int) {
 	s.gates[i] = cut.New(s.T, "127.0.0.1:0")
 	s.comets[i] = s.cloud.Comet(fmt.Sprint("comet-", s.began), "--url", "http://"+s.gates[i].Addr()+cloud.Path)
 	s.gates[i].Retarget(s.comets[i].Listen)
+	s.comets[i].Ready()
 	s.speak(s.comets[i], 200*time.Millisecond, pad)
 }
 

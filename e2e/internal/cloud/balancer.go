@@ -94,8 +94,13 @@ func (b *Balancer) URL() string { return "http://" + b.Listen + Path }
 // Ready waits until a handshake through the balancer succeeds.
 func (b *Balancer) Ready() {
 	b.cloud.tb.Helper()
-	w := wire.New(b.cloud.tb, b.URL())
-	proc.Until(b.cloud.tb, proc.Patience, b.Name+" lets a client in", func() error {
+	b.cloud.awaitHandshake(b.Name, b.URL())
+}
+
+func (c *Cloud) awaitHandshake(name, url string) {
+	c.tb.Helper()
+	w := wire.New(c.tb, url)
+	proc.Until(c.tb, proc.Patience, name+" lets a client in", func() error {
 		reply, err := w.Handshake()
 		if err != nil {
 			return err

@@ -51,6 +51,12 @@ func (c *Cloud) Comets(n int, args ...string) []*Comet {
 // URL is the comet's own Bayeux URL.
 func (m *Comet) URL() string { return "http://" + m.Listen + Path }
 
+// Ready waits until a handshake succeeds. A comet declines clients until the other comets have subscribed there.
+func (m *Comet) Ready() {
+	m.cloud.tb.Helper()
+	m.cloud.awaitHandshake(m.Name, m.URL())
+}
+
 // Holds tells whether the comet has a session.
 func (m *Comet) Holds(clientID string) bool {
 	w := wire.New(m.cloud.tb, m.URL())
