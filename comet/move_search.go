@@ -228,7 +228,7 @@ func (a *arrival) resultOfSearch() movewire.Result {
 		if a.answers[id] == nil {
 			_, isLinked := links[id]
 			mayBePaused := isLinked && a.asked[id] != nil
-			isLinkPending := a.asked[id] == nil && time.Since(a.mover.started) < moveTimeout
+			isLinkPending := time.Since(a.mover.started) < moveTimeout // Either of its directions may be missing.
 			result.Later = result.Later || mayBePaused || isLinkPending // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}
