@@ -228,7 +228,8 @@ func (a *arrival) resultOfSearch() movewire.Result {
 		if a.answers[id] == nil {
 			_, isLinked := links[id]
 			mayBePaused := isLinked && a.asked[id] != nil
-			isLinkPending := time.Since(a.mover.started) < moveTimeout // Either of its directions may be missing.
+			hasHungUp := a.asked[id] != nil && !a.asked[id].hasSocket()
+			isLinkPending := !hasHungUp && time.Since(a.mover.started) < moveTimeout
 			result.Later = result.Later || mayBePaused || isLinkPending // Only a balancer can find out about the others.
 			result.Silent = append(result.Silent, tag)
 		}
@@ -251,4 +252,11 @@ func (a *arrival) bestAnswer() (result movewire.Result) {
 		}
 	}
 	return result
+}
+
+// hasSocket reports whether a WebSocket carries the session, or has made it and has not sent a connect yet.
+func (s *session) hasSocket() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sock != nil || s.handshakeSocket != nil
 }
