@@ -23,8 +23,9 @@ func TestReadmeFailoverWorksTwice(t *testing.T) {
 	a := &application{page: open(t, "../README.md", "0")}
 	blocks := a.blocks("## Test failover")
 	a.startDemo(blocks[0])
+	// It keeps the README's number of clients, because a comet that has just started may get none of a dozen.
 	for range 2 {
-		a.reports(commands(blocks[1])[0]+" --expect 'hit>0'"+fewerClients, "The audit of durable channels passed")
+		a.reports(commands(blocks[1])[0]+" --expect 'hit>0' --rate 10", "The audit of durable channels passed")
 	}
 }
 
