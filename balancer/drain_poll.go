@@ -212,6 +212,10 @@ func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision
 		response.Reset()
 		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errNotOnDrainingComet}
 	}
+	if rq.isResentForShutdown() && response.StatusCode() != fasthttp.StatusOK {
+		response.Reset() // An error page cannot carry the messages of the original poll, so the balancer replies.
+		return &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
+	}
 	if rq.rec.kind == recordPoll && d.Reason == ReasonDraining {
 		b.drains.notePollForDrain(d.Comet)
 	}

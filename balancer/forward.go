@@ -63,7 +63,7 @@ type outcome struct {
 	sessionLost bool
 	// retryAfter is how long the client should wait before retrying, if known.
 	retryAfter time.Duration
-	// originalMessages are those that the comet has written to a poll whose replacement has failed.
+	// originalMessages are those that the comet has written to a poll whose replacement has failed, for whatever reason.
 	originalMessages []bayeux.Message
 }
 
@@ -103,7 +103,9 @@ func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 		case rq.interrupted == waitClientGone, rq.out.Watcher.ClientGone():
 			return &outcome{hangUp: true, clientGone: true}
 		}
-		return b.endSessionIfSubscribeRefused(rq, o)
+		o = b.endSessionIfSubscribeRefused(rq, o)
+		o.originalMessages = rq.originalPollMessages()
+		return o
 	}
 }
 
@@ -259,7 +261,7 @@ func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *
 		if b.isStopping() {
 			why = ReasonStopping
 		}
-		return &outcome{why: why, reply: reply.Reconnect, originalMessages: rq.originalPollMessages()}
+		return &outcome{why: why, reply: reply.Reconnect}
 	default:
 		return &outcome{why: unknownOutcomeReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorCometLost), retryable: rq.idempotency == idempotent}
 	}

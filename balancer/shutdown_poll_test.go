@@ -10,10 +10,12 @@ import (
 	"net/url"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -268,13 +270,19 @@ func TestListedCometHeedsHalfCloseOnceItGossips(t *testing.T) {
 	})
 }
 
-// The answer to the original poll is relayed even if it lags, or if the server never answers the second poll.
+// The answer to the original poll is relayed even if it lags, and whatever becomes of the second poll.
 func TestStopRelaysALateAnswerToTheOriginalPoll(t *testing.T) {
 	testenv.NeedVirtualTime(t)
-	for name, answersSecond := range map[string]bool{"second answered": true, "second unanswered": false} {
+	const connectReply = `{"id":"1","channel":"/meta/connect","successful":true}`
+	for name, answerSecond := range map[string]http.HandlerFunc{
+		"second answered":   func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "["+connectReply+"]") },
+		"second unanswered": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"second failed by a proxy": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "no upstream", http.StatusBadGateway)
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
-				const connectReply = `{"id":"1","channel":"/meta/connect","successful":true}`
 				var held atomic.Int32
 				superseded := make(chan struct{})
 				a := newFakeComet(t, "a", nil)
@@ -287,10 +295,7 @@ func TestStopRelaysALateAnswerToTheOriginalPoll(t *testing.T) {
 						return
 					}
 					close(superseded)
-					if !answersSecond {
-						<-r.Context().Done()
-					}
-					io.WriteString(w, "["+connectReply+"]")
+					answerSecond(w, r)
 				})
 				cfg := quickConfig()
 				cfg.Comets = []string{a.url()}
@@ -306,6 +311,35 @@ func TestStopRelaysALateAnswerToTheOriginalPoll(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStopRelaysTheOriginalPollIfNoPortIsLeft(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		var held atomic.Int32
+		stopped := make(chan struct{})
+		a := newFakeComet(t, "a", nil)
+		a.serve(func(w http.ResponseWriter, _ *http.Request) {
+			held.Add(1)
+			<-stopped
+			time.Sleep(upstream.ReleaseTime / 2)
+			io.WriteString(w, `[`+queued+`,{"id":"1","channel":"/meta/connect","successful":true}]`)
+		})
+		cfg := quickConfig()
+		cfg.Comets = []string{a.url()}
+		cfg.StopTime = 6 * time.Second
+		b, stop := startForHandOver(t, false, cfg)
+		got := make(chan *httpResult, 1)
+		go func() { got <- b.post(connectBody("1", a.clientID())) }()
+		b.until("the poll is held", func() bool { return held.Load() == 1 })
+		var host testhook.Host = exhaustedHost{*b.live.connector.Host.Load(), time.Now().Add(time.Hour), syscall.EADDRNOTAVAIL}
+		b.live.connector.Host.Store(&host)
+		stop()
+		close(stopped)
+		if res := <-got; strings.Count(res.body, queued) != 1 || held.Load() != 1 {
+			t.Errorf("the client got %s after %d polls, want the message after one", res.body, held.Load())
+		}
+	})
 }
 
 // If the comet does not answer the resent poll either, the balancer does, and the session lives on.
