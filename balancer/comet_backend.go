@@ -102,6 +102,7 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 		c.NoteApplication(!facts.NoApplication)
 		b.fleet.NoteAPI(c, facts.API)
 		backendOf(c).pool.BehindProxy.Store(facts.BehindProxy)
+		backendOf(c).pool.Direct.Store(facts.Direct)
 	}
 	return result, facts.Tag, err
 }

@@ -12,7 +12,8 @@ import (
 
 // A polling client gets its turn when it sends a poll, which on a quiet site is rare. So a drain ends the polls that a comet
 // holds, by half-closing their connections: the comet either responds, or keeps the messages for the next poll. Other
-// servers, and proxies in front of comets, could lose a message, so their polls are waited for.
+// servers, and proxies in front of comets, could lose a message, so their polls are waited for. So are those of a comet
+// that does not say whether it is behind a proxy.
 
 // idlePollAge is how long a poll from before the drain is left alone, because the comet may be about to respond to it.
 const idlePollAge = 500 * time.Millisecond
@@ -24,7 +25,7 @@ func (m *drainManager) endIdlePolls(ctx context.Context, dr *drain) {
 	endings := rate.NewLimiter(dr.maxRate.Limit(), dr.maxRate.Burst())
 	for pause := idlePollAge; sleep.For(ctx, pause); pause = drainTick {
 		s := m.fleet.Snapshot()
-		canEndPolls := pool.CanHalfClose() && dr.comet.Load.Held.Load() > 0
+		canEndPolls := pool.CanHalfClose() && pool.Direct.Load() && dr.comet.Load.Held.Load() > 0
 		if !canEndPolls || !dr.mayMoveClients(s) {
 			continue
 		}

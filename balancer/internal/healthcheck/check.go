@@ -96,6 +96,7 @@ type Facts struct {
 	NoApplication bool // see [endpoint.PagesHeader]
 	NoEndpoint    bool // see Settings.FindEndpoint
 	BehindProxy   bool // see [endpoint.PeerPortHeader]
+	Direct        bool // the opposite of BehindProxy, except that both are false without that header
 }
 
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
@@ -285,6 +286,7 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 	c.NoApplication = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	if seenPort := resp.Header.Get(endpoint.PeerPortHeader); seenPort != "" {
 		c.BehindProxy = seenPort != ownPort
+		c.Direct = seenPort == ownPort
 	}
 	c.cookies.store(resp.Cookies())
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))

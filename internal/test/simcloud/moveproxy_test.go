@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // proxyScene has a polling client whose comet is reached through a reverse proxy, and a second comet. Like nginx,
@@ -29,7 +30,7 @@ const (
 	proxyForcedAfter = proxyDrainTime * 3 / 4
 )
 
-func newProxyScene(c *simcloud.Cloud) *proxyScene {
+func newProxyScene(c *simcloud.Cloud, hiddenHeaders ...string) *proxyScene {
 	s := &proxyScene{moveScene: &moveScene{Cloud: c, firstSessions: map[*simcloud.Client]string{}}}
 	host := c.Network.Host("proxy")
 	address := host.Addr(simcloud.BayeuxPort)
@@ -47,6 +48,9 @@ func newProxyScene(c *simcloud.Cloud) *proxyScene {
 			r.SetURL(&url.URL{Scheme: "http", Host: s.old.Addr(simcloud.BayeuxPort)})
 		},
 		ModifyResponse: func(response *http.Response) error {
+			for _, name := range hiddenHeaders {
+				response.Header.Del(name)
+			}
 			time.Sleep(time.Duration(s.delay.Load()))
 			return response.Request.Context().Err()
 		},
@@ -71,13 +75,20 @@ func (s *proxyScene) expectLosslessDrain() {
 // The message is in the proxy at a moment when a drain would half-close the poll of another comet.
 func TestDrainKeepsAMessageThatIsInAProxy(t *testing.T) {
 	t.Parallel()
-	for name, moment := range map[string]time.Duration{"idle polls end": time.Second / 2, "moves are forced": proxyForcedAfter} {
+	for name, tc := range map[string]struct {
+		moment        time.Duration
+		hiddenHeaders []string
+	}{
+		"idle polls end":                        {moment: time.Second / 2},
+		"moves are forced":                      {moment: proxyForcedAfter},
+		"the comet reports no port, like 0.6.0": {moment: time.Second / 2, hiddenHeaders: []string{endpoint.PeerPortHeader}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			simcloud.Test(t, func(c *simcloud.Cloud) {
-				s := newProxyScene(c)
+				s := newProxyScene(c, tc.hiddenHeaders...)
 				s.beginDrain(s.old)
-				time.Sleep(moment - 100*time.Millisecond)
+				time.Sleep(tc.moment - 100*time.Millisecond)
 				s.delay.Store(int64(300 * time.Millisecond))
 				s.startFeed(s.old, plainChannel)
 				time.Sleep(300 * time.Millisecond)
