@@ -64,7 +64,7 @@ func declareServe(s *cli.Settings) *settings {
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
 	s.Duration(&b.DrainTime, "drain-time", "How long a drain may take to move a server's clients to other servers. Set it higher "+
-		"than the time for which listed servers hold a poll (their timeout setting). drain --wait also waits this long for "+
+		"than the time for which servers hold a poll (their timeout setting). drain --wait also waits this long for "+
 		"downloads.")
 	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "The most clients per second that a drain or a rebalancing moves off a server. The balancer moves "+
 		"fewer while their new sessions are slow to start, and more if --drain-time requires it. 0 means 500, or the value of "+
