@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // These tests compare what a drain reports with what has happened to the clients.
@@ -34,6 +35,9 @@ func awaitDrain(c *simcloud.Cloud, k *simcloud.Comet) (moved int64, took time.Du
 	c.Until("the drain is done", func() bool { return drainProgress(c, k).Done })
 	return drainProgress(c, k).Moved, time.Since(began)
 }
+
+// canEndIdlePolls is false where a comet does not notice a half-close. A drain then waits for the polls' timeout.
+const canEndIdlePolls = testenv.Linux
 
 func withMoves(*simcloud.CometConfig) {}
 
@@ -66,8 +70,12 @@ func TestDrainOfAQuietCometIsQuickAndCountsEachClient(t *testing.T) {
 				c.Settle()
 				c.AddComets(1, tc.next)
 				beginDrain(c, old)
-				if moved, took := awaitDrain(c, old); moved != 12 || took > tc.within {
-					c.Errorf("got %d moved clients after %v, want 12 within %v", moved, took, tc.within)
+				moved, took := awaitDrain(c, old)
+				if moved != 12 {
+					c.Errorf("got %d moved clients, want 12", moved)
+				}
+				if canEndIdlePolls && took > tc.within {
+					c.Errorf("the drain took %v, want at most %v", took, tc.within)
 				}
 			})
 		})
@@ -88,7 +96,9 @@ func TestIdlePollsEndAtTheDrainRateAndLoseNothing(t *testing.T) {
 		next := c.AddComets(1)[0]
 		beginDrain(c, old)
 		time.Sleep(2 * time.Second)
-		if n := next.Arrivals(); n == 0 || n > 2*perSecond {
+		n := next.Arrivals()
+		isStalled := canEndIdlePolls && n == 0
+		if isStalled || n > 2*perSecond {
 			c.Errorf("%d sessions have moved in 2 s, want 1 to %d", n, 2*perSecond)
 		}
 		s.pause.Store(int64(promptPause))
