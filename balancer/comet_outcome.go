@@ -41,7 +41,8 @@ func (b *Balancer) noteAnswerEnded(r *requestRecord, of answeredRequest) {
 		}
 		if r.sessionUnknown {
 			of.connSlot().noteSessionLost(rq.ClientID)
-		} else if isInCensus {
+		}
+		if isInCensus {
 			b.countPollAnswered(rq, r)
 		}
 	}

@@ -38,8 +38,8 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	dr := backendOf(d.Comet.Current()).drain.Load()
 	var m dismissal
 	hasFollowedSession := rq.searches > 0
-	if dr == nil && rq.prior == nil && !hasFollowedSession { // else it has been counted
-		m.round, m.source = b.countPollSent(rq, d)
+	if dr == nil && rq.prior == nil && !hasFollowedSession { // Otherwise it has been sent before.
+		m.round, m.source = b.preparePollForCensus(rq, d)
 		if m.source != nil {
 			dr = m.source.drain
 		}
@@ -369,7 +369,7 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 }
 
 // needsHandlerForMove reports whether a request must leave the fast path, because its client may be moved or may have
-// been. It also counts a poll for a rebalancing.
+// been. It also prepares a poll for the census of a rebalancing.
 func (b *Balancer) needsHandlerForMove(rq *request, d fleet.Decision) bool {
 	if b.drains.active.Load() > 0 {
 		pollsDrainingServer := rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil && !d.Comet.KeepsClients()
@@ -380,7 +380,7 @@ func (b *Balancer) needsHandlerForMove(rq *request, d fleet.Decision) bool {
 	if !rq.out.Held {
 		return false
 	}
-	ro, _ := b.countPollSent(rq, d)
+	ro, _ := b.preparePollForCensus(rq, d)
 	return ro != nil
 }
 

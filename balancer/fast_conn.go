@@ -70,6 +70,7 @@ type fastConn struct {
 	id        headers.RequestID
 	bodyLen   int // length of the request body
 	kind      recordKind
+	censusKey clientKey // of a poll, from beginHold
 	began     time.Time // start of the request, or of the idle period
 }
 
@@ -239,7 +240,7 @@ func (c *fastConn) Abort() {
 	c.unpark()
 	if w := c.cometConn; w != nil {
 		c.cometConn, w.Client = nil, nil
-		c.addInFlight(-1)
+		c.endInFlight()
 		c.permit.Release()
 		w.Close()
 	}

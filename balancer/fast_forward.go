@@ -70,7 +70,7 @@ func (c *fastConn) handleRequest(data []byte) {
 	rq.head.Move = l.b.moveHeader(rq, d.Comet)
 	l.out = rq.head.AppendTo(l.out[:0], d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	l.out = append(l.out, body...)
-	c.addInFlight(1)
+	c.beginInFlight(rq)
 	c.sendToComet(rq)
 	if c.hungUp && c.state == clientForwarded {
 		c.mayRead = true
@@ -80,12 +80,20 @@ func (c *fastConn) handleRequest(data []byte) {
 
 func cloneExact(p []byte) []byte { return append(make([]byte, 0, len(p)), p...) }
 
-// addInFlight adds n to the counts of requests waiting for a comet's answer.
-func (c *fastConn) addInFlight(n int64) {
-	c.comet.Load.Busy.Add(n)
-	c.loop.b.metrics.held.Add(float64(n))
+// beginInFlight counts the request as waiting for its comet's answer, until endInFlight is called.
+func (c *fastConn) beginInFlight(rq *request) {
+	c.comet.Load.Busy.Add(1)
+	c.loop.b.metrics.held.Inc()
 	if c.kind == recordPoll {
-		c.comet.Load.Held.Add(n)
+		c.censusKey = c.loop.b.drains.rebalancer.beginHold(c.comet, rq.ClientID)
+	}
+}
+
+func (c *fastConn) endInFlight() {
+	c.comet.Load.Busy.Add(-1)
+	c.loop.b.metrics.held.Dec()
+	if c.kind == recordPoll {
+		c.loop.b.drains.rebalancer.endHold(c.comet, c.censusKey)
 	}
 }
 
@@ -127,7 +135,7 @@ func (c *fastConn) OnFailure(fail *upstream.Failure) {
 
 // handoffAfterSend returns the state that the handler needs to take over a request already sent.
 func (c *fastConn) handoffAfterSend(fail *upstream.Failure, w *upstream.Conn) *handoff {
-	c.addInFlight(-1)
+	c.endInFlight()
 	return &handoff{
 		unread: c.request,
 		prior: &priorAttempt{
@@ -155,7 +163,7 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		answer = c.protectLogin(answer, body)
 	}
 	l.b.noteAnswerBegun(c.comet, c.kind, c.reason)
-	c.addInFlight(-1)
+	c.endInFlight()
 	c.permit.Release()
 	c.cometConn = nil
 	now := l.events.Now()

@@ -209,7 +209,7 @@ func (a *attempt) beginSend() (waited func()) {
 	if a.isLongShot() {
 		out.Wait = min(out.Wait, max(a.rq.patienceLeft(), time.Second))
 	}
-	return a.b.countInFlight(a.Comet, out.Held)
+	return a.b.countInFlight(a.Comet, a.rq)
 }
 
 // isLongShot reports whether a new session is sent to a server whose checks get no response. Only the check may be broken,

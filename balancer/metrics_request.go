@@ -151,15 +151,15 @@ func (b *Balancer) onRelayDone(rq *request, d fleet.Decision, end func()) func()
 
 // countInFlight counts a request that waits for the answer of a comet until the returned
 // func is called.
-func (b *Balancer) countInFlight(c *fleet.Comet, held bool) (waited func()) {
+func (b *Balancer) countInFlight(c *fleet.Comet, rq *request) (waited func()) {
 	b.metrics.held.Inc()
-	if !held {
+	if !rq.out.Held {
 		return b.metrics.held.Dec
 	}
-	c.Load.Held.Add(1)
+	id := b.drains.rebalancer.beginHold(c, rq.ClientID)
 	return func() {
 		b.metrics.held.Dec()
-		c.Load.Held.Add(-1)
+		b.drains.rebalancer.endHold(c, id)
 	}
 }
 

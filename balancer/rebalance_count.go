@@ -26,7 +26,7 @@ const (
 
 // census counts the clients that each comet has through this balancer, while a rebalancing runs. Held polls and tunnels
 // are always counted, but on a busy channel most long-polling clients are between two polls. So it keeps those whose
-// poll was answered, until their next one arrives.
+// session a response has confirmed, whenever they have no poll held.
 type census struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -63,8 +63,37 @@ func (cs *census) pollersOf(c *fleet.Comet) *pollers {
 	return cs.comets[c]
 }
 
-// countPollSent counts a poll on its way to d.Comet. It returns the round in which its client is to be moved, or nil.
-func (b *Balancer) countPollSent(rq *request, d fleet.Decision) (*rebalanceRound, *moveSource) {
+// beginHold counts a poll as held at c. If its client was counted as between polls, it returns the key for endHold, and
+// otherwise 0. Both counts change under one lock, so that the client is always in exactly one.
+func (rb *rebalancer) beginHold(c *fleet.Comet, clientID string) clientKey {
+	cs := rb.census.Load()
+	if cs == nil {
+		c.Load.Held.Add(1)
+		return 0
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c.Load.Held.Add(1)
+	p, id := cs.pollersOf(c), clientKeyOf(clientID)
+	if _, isCounted := p.betweenPolls[id]; !isCounted {
+		return 0
+	}
+	delete(p.betweenPolls, id)
+	return id
+}
+
+// endHold undoes beginHold when the response begins or the poll fails.
+func (rb *rebalancer) endHold(c *fleet.Comet, id clientKey) {
+	if cs := rb.census.Load(); cs != nil && id != 0 {
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		cs.pollersOf(c).betweenPolls[id] = time.Now()
+	}
+	c.Load.Held.Add(-1)
+}
+
+// preparePollForCensus is called for a poll on its way to d.Comet. It returns the round in which its client is to be moved, or nil.
+func (b *Balancer) preparePollForCensus(rq *request, d fleet.Decision) (*rebalanceRound, *moveSource) {
 	n := b.drains.rebalancer.census.Load()
 	if n == nil {
 		return nil, nil
@@ -84,7 +113,6 @@ func (b *Balancer) countPollSent(rq *request, d fleet.Decision) (*rebalanceRound
 	}
 	// Faye's client sends the first poll of a session although it has a WebSocket, which would stay behind.
 	_, again := p.betweenPolls[id]
-	delete(p.betweenPolls, id)
 	if !moves || (!again && scanner.LooksLikeFaye(rq.connectMessage())) {
 		return nil, nil
 	}
@@ -95,7 +123,7 @@ func (b *Balancer) countPollSent(rq *request, d fleet.Decision) (*rebalanceRound
 // drive the real ones away. An answer that is too long to be kept has deliveries, unless the poll was long enough to
 // be refused at such length.
 func confirmsSession(rq *request, r *requestRecord) bool {
-	if r.status != fasthttp.StatusOK || len(rq.messages) != 1 {
+	if r.sessionUnknown || r.status != fasthttp.StatusOK || len(rq.messages) != 1 {
 		return false
 	}
 	if r.bytesOut > maxBufferedAnswer {
@@ -106,16 +134,21 @@ func confirmsSession(rq *request, r *requestRecord) bool {
 	return connectReply != nil && connectReply.Successful
 }
 
-// countPollAnswered counts the client of a poll that was not told that its session is lost.
+// countPollAnswered counts the client of a poll if its session goes on at that comet, and otherwise forgets it.
 func (b *Balancer) countPollAnswered(rq *request, r *requestRecord) {
 	n, c, why := b.drains.rebalancer.census.Load(), r.comet, r.reason
-	isBeingDismissed := rq.dismissal != nil && rq.dismissal.next != nil
-	if n == nil || !confirmsSession(rq, r) || isBeingDismissed {
+	if n == nil {
 		return
 	}
+	isBeingDismissed := rq.dismissal != nil && rq.dismissal.next != nil
+	stays := confirmsSession(rq, r) && !isBeingDismissed
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p, id := n.pollersOf(c), clientKeyOf(rq.ClientID)
+	if !stays {
+		delete(p.betweenPolls, id)
+		return
+	}
 	if max(len(p.betweenPolls), len(p.unmovable), len(p.browsers)) >= maxCounted {
 		return
 	}

@@ -116,17 +116,12 @@ func TestRebalanceMovesPolls(t *testing.T) {
 			cookies[i] = b.browserOn(c, browsers[i])
 		}
 	}
-	// A count can miss the poll that is just on its way, and then takes three and one for even.
-	moved := 0
-	for tries := 0; tries < 8 && moved < 2; tries++ {
-		b.rebalance()
-		for pace := time.Tick(drainTick); !b.rebalanced(); <-pace {
-			pollAll()
-		}
-		moved += b.Rebalancing().Moved
+	b.rebalance()
+	for pace := time.Tick(drainTick); !b.rebalanced(); <-pace {
+		pollAll()
 	}
-	if st := b.Rebalancing(); !st.Even || moved != 2 || len(s.parted()) != 2 {
-		t.Errorf("%d moved, at last %+v; sessions ended: %v", moved, st, s.parted())
+	if st := b.Rebalancing(); !st.Even || st.Moved != 2 || len(s.parted()) != 2 {
+		t.Errorf("%+v; sessions ended: %v", st, s.parted())
 	}
 	if exits() < 2 || b.drains.movesRunning.Load() != 0 {
 		t.Errorf("%v polls left the fast path, which is still watched: %v", exits(), b.drains.movesRunning.Load() != 0)
