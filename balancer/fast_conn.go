@@ -240,6 +240,7 @@ func (c *fastConn) Abort() {
 	c.unpark()
 	if w := c.cometConn; w != nil {
 		c.cometConn, w.Client = nil, nil
+		c.censusKey = 0 // A client that has hung up no longer counts.
 		c.endInFlight()
 		c.permit.Release()
 		w.Close()

@@ -49,6 +49,9 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 		a.rq.wait.aged = true
 		v := a.judgeFailure(fail, began)
 		if v != retrySameComet {
+			if a.rq.out.Held {
+				a.b.drains.rebalancer.forgetPoller(a.Comet, a.rq.ClientID)
+			}
 			end()
 			a.rq.watched.End(resultOfFailure(fail.Stage))
 			if fail.HeldConn != nil {

@@ -26,7 +26,7 @@ const (
 
 // census counts the clients that each comet has through this balancer, while a rebalancing runs. Held polls and tunnels
 // are always counted, but on a busy channel most long-polling clients are between two polls. So it keeps those whose
-// session a response has confirmed, whenever they have no poll held.
+// session a response has confirmed, for up to maxPollGap after each poll.
 type census struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -64,7 +64,7 @@ func (cs *census) pollersOf(c *fleet.Comet) *pollers {
 }
 
 // beginHold counts a poll as held at c. If its client was counted as between polls, it returns the key for endHold, and
-// otherwise 0. Both counts change under one lock, so that the client is always in exactly one.
+// otherwise 0. Both counts change under one lock, so that no census finds the client in both or in neither.
 func (rb *rebalancer) beginHold(c *fleet.Comet, clientID string) clientKey {
 	cs := rb.census.Load()
 	if cs == nil {
@@ -90,6 +90,15 @@ func (rb *rebalancer) endHold(c *fleet.Comet, id clientKey) {
 		cs.pollersOf(c).betweenPolls[id] = time.Now()
 	}
 	c.Load.Held.Add(-1)
+}
+
+// forgetPoller stops counting a client whose poll has ended without confirming its session at c.
+func (rb *rebalancer) forgetPoller(c *fleet.Comet, clientID string) {
+	if cs := rb.census.Load(); cs != nil {
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		delete(cs.pollersOf(c).betweenPolls, clientKeyOf(clientID))
+	}
 }
 
 // preparePollForCensus is called for a poll on its way to d.Comet. It returns the round in which its client is to be moved, or nil.
@@ -123,7 +132,7 @@ func (b *Balancer) preparePollForCensus(rq *request, d fleet.Decision) (*rebalan
 // drive the real ones away. An answer that is too long to be kept has deliveries, unless the poll was long enough to
 // be refused at such length.
 func confirmsSession(rq *request, r *requestRecord) bool {
-	if r.sessionUnknown || r.status != fasthttp.StatusOK || len(rq.messages) != 1 {
+	if r.status != fasthttp.StatusOK || len(rq.messages) != 1 {
 		return false
 	}
 	if r.bytesOut > maxBufferedAnswer {
@@ -141,14 +150,13 @@ func (b *Balancer) countPollAnswered(rq *request, r *requestRecord) {
 		return
 	}
 	isBeingDismissed := rq.dismissal != nil && rq.dismissal.next != nil
-	stays := confirmsSession(rq, r) && !isBeingDismissed
+	if !confirmsSession(rq, r) || isBeingDismissed {
+		b.drains.rebalancer.forgetPoller(c, rq.ClientID)
+		return
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p, id := n.pollersOf(c), clientKeyOf(rq.ClientID)
-	if !stays {
-		delete(p.betweenPolls, id)
-		return
-	}
 	if max(len(p.betweenPolls), len(p.unmovable), len(p.browsers)) >= maxCounted {
 		return
 	}
