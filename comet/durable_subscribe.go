@@ -61,9 +61,9 @@ func (r *resumeRequest) requestedStart(name string) (start journal.Start, given 
 	return start, hasMark && !asksForNoPast
 }
 
-// prepareCursor decides where a subscription begins, and returns a function that adds its cursor, or nil if it needs none.
+// prepareCursor returns where the cursor of a subscription begins, or nil if it needs none.
 // While the store is down, the position is accepted, and checked when the cursor catches up.
-func (x *exchange) prepareCursor(p *resumeRequest, name string) (add func(), bad bayeux.Error) {
+func (x *exchange) prepareCursor(p *resumeRequest, name string) (*journal.Start, bayeux.Error) {
 	if p == nil || p.done[name] {
 		return nil, ""
 	}
@@ -101,11 +101,7 @@ func (x *exchange) prepareCursor(p *resumeRequest, name string) (add func(), bad
 		return nil, ""
 	}
 	start.Serial = p.serial
-	return func() {
-		if mark := x.session.addCursor(name, p.replay, start); !p.replay {
-			p.marks.Add(name, mark)
-		}
-	}, ""
+	return &start, ""
 }
 
 // reportGap counts and logs a subscription that cannot be continued.

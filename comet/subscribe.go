@@ -84,9 +84,13 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 	if bayeux.KindOf(name) == bayeux.Service {
 		return "" // of no effect: service messages are not fanned out
 	}
-	addCursor, bad := x.prepareCursor(p, name)
+	start, bad := x.prepareCursor(p, name)
 	if bad != "" {
 		return bad
+	}
+	var addCursor func()
+	if start != nil {
+		addCursor = func() { start.Mark = x.session.addCursor(name, p.replay, *start) }
 	}
 	added := false
 	add := func() {
@@ -99,6 +103,10 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 	}
 	if bad != "" {
 		return bad
+	}
+	// An overtaken subscribe gets its mark too, because a success without one says that the channel is not durable.
+	if start != nil && !p.replay {
+		p.marks.Add(name, start.Mark)
 	}
 	s.channels.announceInterest(s.cloud)
 	if s.cloud != nil && !peer && source == "" {
