@@ -77,6 +77,7 @@ func TestCensusFollowsAClientThroughItsPolls(t *testing.T) {
 			p.wantCount("after the refusal", 0)
 		},
 		"hang-up": func(p *countedPoller) {
+			testenv.NeedLinux(p.b.t, testenv.Hangups)
 			p.conn.Close()
 			p.b.until("the poll has ended", func() bool { return backendOf(p.comet).permits.Conns() == 0 })
 			p.wantCount("after the hang-up", 0)
