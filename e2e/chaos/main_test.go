@@ -11,17 +11,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 )
 
@@ -81,28 +77,6 @@ func (r *run) entered(t *testing.T) {
 	proc.Until(t, patience, "all have come in", func() error {
 		if !strings.Contains(r.Log(), "publishing for") {
 			return errors.New("not yet")
-		}
-		return nil
-	})
-}
-
-// awaitAllRooms waits until no room's publisher lags behind the others. A run that ends before that reports stalled clients.
-func awaitAllRooms(t *testing.T, front *cloud.Balancer) {
-	t.Helper()
-	probe := wire.New(t, front.URL())
-	probe.MustHandshake()
-	probe.MustSubscribe("/chaos/**")
-	probe.Listen()
-	defer probe.Close()
-	proc.Until(t, patience, "all rooms are level", func() error {
-		newest := make([]int, rooms)
-		for _, m := range probe.Received() {
-			fields := strings.Split(string(m.Data), "-") // see crowd.Marks
-			room, _ := strconv.Atoi(fields[1])
-			newest[room], _ = strconv.Atoi(fields[2])
-		}
-		if slices.Min(newest) == 0 || slices.Max(newest)-slices.Min(newest) > 1 {
-			return fmt.Errorf("their newest messages have the numbers %v", newest)
 		}
 		return nil
 	})

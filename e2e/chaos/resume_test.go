@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/schedule"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -37,12 +38,13 @@ func (n *storeNode) start(t *testing.T) { n.Process = proc.Start(t, n.spec) }
 
 // audited is a cloud with durable channels, under `comet chaos --resume`.
 type audited struct {
-	t      *testing.T
-	cloud  *cloud.Cloud
-	flags  []string // of comets
-	comets []*cloud.Comet
-	front  *cloud.Balancer
-	run    *run
+	t        *testing.T
+	cloud    *cloud.Cloud
+	flags    []string // of comets
+	comets   []*cloud.Comet
+	front    *cloud.Balancer
+	run      *run
+	schedule schedule.Schedule
 }
 
 func startAudit(t *testing.T, c *cloud.Cloud, store string, comets int) *audited {
@@ -53,8 +55,9 @@ func startAudit(t *testing.T, c *cloud.Cloud, store string, comets int) *audited
 		a.comets = append(a.comets, m)
 	}
 	a.startBalancer(testenv.Addr(t))
-	a.run = begin(t, a.front.URL(), "--resume", "--duration", "10m", "--rate", "40")
-	a.run.entered(t)
+	const rate = 40
+	a.run = begin(t, a.front.URL(), "--resume", "--duration", "10m", "--rate", fmt.Sprint(rate))
+	a.schedule = schedule.AwaitStart(t, a.run.Process, rooms, rate)
 	a.flows("the start")
 	return a
 }
@@ -121,7 +124,7 @@ func (a *audited) replace(old *cloud.Comet) {
 // finish ends the run, whose exit status is the audit's result.
 func (a *audited) finish() (caughtUp int64) {
 	a.t.Helper()
-	awaitAllRooms(a.t, a.front)
+	a.schedule.AwaitCaughtUp(a.t, a.front.URL())
 	a.run.Signal(syscall.SIGINT)
 	r := a.run.report(a.t)
 	o := r.Total

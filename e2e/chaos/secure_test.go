@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/schedule"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -61,7 +62,7 @@ func TestFaultsOverTLS(t *testing.T) {
 			front.Takes(second.Name)
 			front.Takes(third.Name)
 			audit := begin(t, url, "--ca-file", authority.File, "--duration", "10m")
-			audit.entered(t)
+			messages := schedule.AwaitStart(t, audit.Process, rooms, published)
 			drain(t, front, "drain", first.Name, "--wait")
 			hear(t, all, "after the drain", 1)
 			drain(t, front, "undrain", first.Name)
@@ -87,7 +88,7 @@ func TestFaultsOverTLS(t *testing.T) {
 				t.Errorf("%v handshakes of TLS by %d clients", n, len(all))
 			}
 
-			awaitAllRooms(t, front)
+			messages.AwaitCaughtUp(t, front.URL())
 			audit.Signal(syscall.SIGINT)
 			r := audit.report(t)
 			expect(t, r, "absent=0", "hit>0", "away=0", "doubled=0", "overtaken=0", "stray=0", "missed<25%")

@@ -6,10 +6,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/schedule"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 )
 
@@ -21,17 +27,24 @@ const deedsInOrder = "76"
 // are there again afterwards, and that no message was missed.
 func (p *project) checkChaos() {
 	p.t.Helper()
+	const rooms, rate = 10, 50
+	pathVariable, awaitUndone := p.watchFaults()
 	var out strings.Builder
 	run := proc.Start(p.t, proc.Spec{
-		Name: "comet chaos", Path: proc.Program(p.t, "comet"),
+		Name: "comet chaos", Path: proc.Program(p.t, "comet"), Env: []string{pathVariable},
 		Args: []string{
 			"chaos", "--json", "--resume", "--compose", p.name + "/comet", "--seed", deedsInOrder, "--outage", "1s",
-			"--at", "1s", "--at", "3s", "--at", "9s", "--at", "12s", "--duration", "16s", "--settle", "1s", "--grace", "2m",
-			"--clients", "40", "--rate", "50", p.URL(),
+			"--at", "1s", "--at", "3s", "--at", "9s", "--at", "12s", "--duration", "10m", "--settle", "1s",
+			"--clients", "40", "--rooms", strconv.Itoa(rooms), "--rate", strconv.Itoa(rate), p.URL(),
 		},
 		OnLine: func(line string) { out.WriteString(line + "\n") },
 	})
-	if status := run.Wait(4 * time.Minute); status != 0 {
+	messages := schedule.AwaitStart(p.t, run, rooms, rate)
+	awaitUndone(len(chaos.AllActions()))
+	p.allHealthy()
+	messages.AwaitCaughtUp(p.t, p.URL())
+	run.Signal(syscall.SIGINT)
+	if status := run.Wait(time.Minute); status != 0 {
 		p.t.Fatalf("comet chaos ended with %d", status)
 	}
 	var r chaos.Report
@@ -58,6 +71,35 @@ func (p *project) checkChaos() {
 		p.t.Errorf("%d clients came in, %d were hit, %d are away, %d messages came", r.Connected, r.Total.Hit, r.Total.Away, r.Total.Delivered)
 	}
 	p.allHealthy()
+}
+
+// watchFaults returns a PATH whose docker notes each command that undoes a fault, and a function that waits for these
+// commands. `comet chaos` itself tells only in its report when a fault ended.
+func (p *project) watchFaults() (pathVariable string, awaitUndone func(faults int)) {
+	p.t.Helper()
+	program, err := exec.LookPath("docker")
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	const script = `#!/bin/sh
+'%s' "$@" || exit
+case "$*" in start* | unpause* | "network connect"*) echo "$*" >>'%s' ;; esac
+`
+	dir := p.t.TempDir()
+	log := filepath.Join(dir, "undone")
+	if err := os.WriteFile(filepath.Join(dir, "docker"), fmt.Appendf(nil, script, program, log), 0o700); err != nil {
+		p.t.Fatal(err)
+	}
+	return "PATH=" + dir + ":" + os.Getenv("PATH"), func(faults int) {
+		p.t.Helper()
+		proc.Until(p.t, 2*time.Minute, "all faults are undone", func() error {
+			commands, err := os.ReadFile(log)
+			if err == nil && strings.Count(string(commands), "\n") < faults {
+				return fmt.Errorf("only these commands have succeeded:\n%s", commands)
+			}
+			return err
+		})
+	}
 }
 
 func (p *project) allHealthy() {
