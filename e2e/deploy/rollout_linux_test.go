@@ -4,8 +4,9 @@ package deploy
 
 import (
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,8 +16,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/e2e/internal/schedule"
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Three rolling restarts of everything change the keys as docs/reference/keys.md says, and no client misses a message.
@@ -51,13 +50,14 @@ func TestRollingRestartsChangeTheKeys(t *testing.T) {
 // startChaos returns when clients get durable messages through the Service. finish returns the report, and fails the
 // test if they have missed one.
 func (c *cluster) startChaos() (finish func() string) {
-	const rooms, rate = 10, 10
-	p := c.start("chaos", proc.Program(c.t, "comet"), "chaos", c.url, "--resume", "--clients", "30", "--duration", "15m",
-		"--rooms", strconv.Itoa(rooms), "--rate", strconv.Itoa(rate), "--at", "1s", "true # the test causes the faults")
-	messages := schedule.AwaitStart(c.t, p, rooms, rate)
-	testenv.Until(c.t, proc.Patience, "the faults are due", func() bool { return strings.Contains(p.Log(), "the test causes") })
+	begun := filepath.Join(c.t.TempDir(), "begun")
+	p := c.start("chaos", proc.Program(c.t, "comet"), "chaos", c.url, "--resume", "--clients", "30", "--rate", "10", "--duration", "15m",
+		"--at", "1s", "touch "+begun)
+	proc.Until(c.t, proc.Patience, "chaos to publish", func() error {
+		_, err := os.Stat(begun)
+		return err
+	})
 	return func() string {
-		messages.AwaitCaughtUp(c.t, c.url)
 		p.Signal(syscall.SIGINT)
 		if status := p.Wait(proc.Patience); status != 0 {
 			c.t.Errorf("chaos: status %d", status)
