@@ -66,6 +66,7 @@ type user struct {
 	*client.Client
 	room         string
 	isSubscribed atomic.Bool
+	dials        atomic.Uint64
 
 	mu     sync.Mutex
 	heard  map[bayeux.RawJSON]int
@@ -121,7 +122,10 @@ func newUser(t *testing.T, cfg Config, n int, transport client.Transport) *user 
 	u := &user{room: roomName(n / 2 % cfg.Rooms), heard: map[bayeux.RawJSON]int{}}
 	c := client.DefaultConfig(cfg.URL)
 	c.Transports = []client.Transport{transport}
-	c.Dial = cfg.Dial
+	c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		u.dials.Add(1)
+		return cfg.Dial(ctx, network, address)
+	}
 	c.Proxy = nil
 	c.HandshakeExt = func() bayeux.RawJSON { return bayeux.RawJSON("{}").With("token", bayeux.String(token)) }
 	c.OnHandshake = func(client.Reply) { u.isSubscribed.Store(u.Subscribe(t.Context(), u.room) == nil) }

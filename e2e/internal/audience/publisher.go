@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,20 +35,21 @@ type publisher struct {
 func (p *publisher) run(ctx context.Context, pause time.Duration, isOver *atomic.Bool) {
 	const maxFailuresAtEnd = 100
 	var failures []error // since the last confirmation
-	breaksBefore := p.socket.countBreaks()
+	dialsBefore := p.socket.countDials()
 	for ctx.Err() == nil {
 		p.sent++
 		data := bayeux.String(fmt.Sprint(p.way, " ", p.sent))
-		breaks := p.socket.countBreaks()
+		dials := p.socket.countDials()
 		if err := p.publish(ctx, p.room, data); err != nil {
 			failures = append(failures, fmt.Errorf("at %s: %w", time.Now().Format(time.StampMilli), err))
 		} else {
 			p.confirmed = append(p.confirmed, data)
-			if breaks == breaksBefore {
+			isSameSocket := p.socket.countDials() == dialsBefore
+			if isSameSocket || slices.ContainsFunc(failures, isClosedOtherwise) {
 				p.failures = append(p.failures, failures...)
 			}
 			failures = nil
-			breaksBefore = breaks
+			dialsBefore = dials
 		}
 		if isOver.Load() && (len(failures) == 0 || len(failures) > maxFailuresAtEnd) {
 			break
@@ -57,11 +59,12 @@ func (p *publisher) run(ctx context.Context, pause time.Duration, isOver *atomic
 	p.failures = append(p.failures, failures...)
 }
 
-func (u *user) countBreaks() uint64 {
+// countDials shows whether a WebSocket was replaced. The client reports no break for one that closes between two connects.
+func (u *user) countDials() uint64 {
 	if u == nil {
 		return 0
 	}
-	return u.Stats().Breaks
+	return u.dials.Load()
 }
 
 // publishThroughAPI keeps its connection alive, as a backend does.

@@ -48,6 +48,12 @@ func isClosedByBalancer(err error) bool {
 	return ok && closed.Code == goingAway
 }
 
+// isClosedOtherwise reports whether a WebSocket was closed with any other code.
+func isClosedOtherwise(err error) bool {
+	_, isClosed := errors.AsType[*client.CloseError](err)
+	return isClosed && !isClosedByBalancer(err)
+}
+
 func (u *user) checkSession() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
