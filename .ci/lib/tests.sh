@@ -39,6 +39,15 @@ e2e() {
 		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn
 }
 
+# Under the race detector, the deployment's processes need nearly two processors. Beside other packages, their gossip fails and
+# moves reach their deadline, so that test runs alone.
+race_e2e() {
+	local alone='^TestDeploymentLosesNothing$' status=0
+	e2e -tags e2e -race -skip "$alone" || status=1
+	go_test -tags e2e -race -run "$alone" ./e2e/deploy || status=1
+	return $status
+}
+
 # packages_with PATTERN TAGS: the directories whose tests have such a line. It spares linking the tests of all others.
 packages_with() {
 	local files='{{$d := .Dir}}{{range .TestGoFiles}}{{$d}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$d}}/{{.}} {{end}}'
