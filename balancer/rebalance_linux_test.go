@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 func (r *testBalancer) rebalanced() bool { return !r.Rebalancing().Ended.IsZero() }
@@ -70,6 +71,57 @@ func TestRebalanceLeavesWebSocketsThatAnAddressPlaces(t *testing.T) {
 	b.until("it has ended", b.rebalanced)
 	if s := b.Rebalancing(); s.Even || s.Moved != 0 || s.Unmovable != 4 {
 		t.Errorf("%+v", s)
+	}
+}
+
+// sharedSessionSocket is a server that has the session "s". It holds connects, and accepts all other messages.
+func sharedSessionSocket(w http.ResponseWriter, r *http.Request) {
+	conn, err := upgrader.Upgrade(w, r, nil)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	var messages []struct{ ID, Channel string }
+	for err == nil && conn.ReadJSON(&messages) == nil {
+		if m := messages[0]; m.Channel != "/meta/connect" {
+			err = conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `[{"id":%q,"channel":%q,"successful":true,"clientId":"s"}]`, m.ID, m.Channel))
+		}
+	}
+}
+
+// After a move, a client's first message to its new server is no handshake. That must not make it look like Faye's client.
+func TestWebSocketStaysMovableIfItsClientHandshakesOnIt(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	for name, handshakesOnSocket := range map[string]bool{"handshake on the WebSocket": true, "handshake elsewhere": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, c := newFakeComet(t, "a", sharedSessionSocket), newFakeComet(t, "c", sharedSessionSocket)
+			b := startWithComets(t, sharingSessions(), a, c)
+			const session = "s"
+			conn := b.dial("/cometd", b.cookieOf(a))
+			if handshakesOnSocket {
+				askSocket(t, conn, "1", "/meta/handshake", "")
+			}
+			connectLikeFaye := func() {
+				if err := conn.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/connect","clientId":"`+session+`","id":"2"}]`)); err != nil {
+					t.Fatal(err)
+				}
+				askSocket(t, conn, "3", "/chat", session)
+			}
+			connectLikeFaye()
+			b.drain(a)
+			readReply(t, conn)
+			connectLikeFaye()
+
+			tunnels := backendOf(b.comet(c)).tunnels.All()
+			if len(tunnels) != 1 {
+				t.Fatalf("got %d tunnels to the second server, want 1", len(tunnels))
+			}
+			if isMovable := !ownerOfTunnel(tunnels[0]).unmovable.Load(); isMovable != handshakesOnSocket {
+				t.Errorf("the client is movable: %t, want %t", isMovable, handshakesOnSocket)
+			}
+		})
 	}
 }
 

@@ -59,6 +59,7 @@ type webSocket struct {
 	reattach         *reattachState // nil until it first leaves a comet
 	state            socketState    // changed only by apply
 	hasSentMessage   bool           // a comet has got a whole message of the client
+	hasSentHandshake bool           // a comet has got a handshake of the client
 	hadSession       bool           // it has carried a session, so what its upgrade says may be out of date
 	lacksOnlyClose   bool           // everything was delivered when the balancer closed it without a comet
 	handshakeAdvices uint8          // how often the client was advised to handshake since it lost its comet
@@ -195,8 +196,11 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 
 // leavesForFirstMessage reports whether the WebSocket leaves its comet, because that does not have the session of the messages.
 func (s *webSocket) leavesForFirstMessage(messages []bayeux.Message, mayLeave bool) bool {
-	s.owner.mayPoll.Store(!reply.HasChannel(messages, bayeux.MetaHandshake))
-	if s.owner.mayPoll.Load() && len(messages) > 0 && scanner.LooksLikeFaye(&messages[0]) {
+	usesSession := !reply.HasChannel(messages, bayeux.MetaHandshake)
+	s.owner.mayPoll.Store(usesSession)
+	// After a move of its session, any client begins a tunnel without a handshake, so earlier tunnels count too.
+	handshakesElsewhere := usesSession && !s.hasSentHandshake
+	if handshakesElsewhere && len(messages) > 0 && scanner.LooksLikeFaye(&messages[0]) {
 		s.owner.unmovable.Store(true) // it handshakes over HTTP, and is placed by address
 	}
 	target, isLost := s.findSessionElsewhere(messages)
@@ -229,6 +233,7 @@ func (s *webSocket) passToComet(v tunnel.Verdict, sent *wssession.ClientResult, 
 			v.Leaves = true
 			return v
 		}
+		s.hasSentHandshake = true
 		s.owner.placedForHandshake = false
 		s.owner.next = nextHandshake
 		if isReroutable {

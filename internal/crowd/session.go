@@ -91,8 +91,7 @@ func (s *Session) setLink(l Link) {
 // Handshake begins a new session.
 func (s *Session) Handshake() error {
 	s.ID = ""
-	reply, err := s.roundTrip(bayeux.MetaHandshake,
-		`"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"]%s`, s.transport(), s.idField("1"))
+	reply, err := s.roundTrip("1", bayeux.MetaHandshake, `"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"]`, s.transport())
 	if err != nil {
 		return err
 	}
@@ -113,13 +112,13 @@ func (s *Session) Subscribe(channels ...string) error {
 	if r := s.ext.resumer; r != nil {
 		r.subscribing = slices.Clone(channels) // so that the callers' slices need not be on the heap
 	}
-	_, err := s.roundTrip(bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s%s`, s.ID, subscription, s.idField("2"))
+	_, err := s.roundTrip("2", bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s`, s.ID, subscription)
 	return err
 }
 
 // Connect makes the first connect of a session or link. It asks for an answer at once, and waits for it.
 func (s *Session) Connect() error {
-	_, err := s.roundTrip(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s"%s,"advice":{"timeout":0}`, s.ID, s.transport(), s.idField("3"))
+	_, err := s.roundTrip("3", bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","advice":{"timeout":0}`, s.ID, s.transport())
 	return err
 }
 
@@ -168,7 +167,7 @@ func (s *Session) Disconnect(ctx context.Context, timeout time.Duration) (confir
 	if s.Link == nil || s.ID == "" {
 		return false
 	}
-	request := fmt.Appendf(nil, `[{"channel":"/meta/disconnect","clientId":"%s","id":"5"}]`, s.ID)
+	request := fmt.Appendf(nil, `[{"id":"5","channel":"/meta/disconnect","clientId":"%s"}]`, s.ID)
 	p := Publisher{Link: s.Link.ForSending(ctx), Timeout: timeout}
 	if !p.Link.Duplex() {
 		defer context.AfterFunc(ctx, p.Link.Close)()
@@ -209,37 +208,31 @@ func (s *Session) transport() Transport {
 	return LongPolling
 }
 
-// idField returns a request's id. The ids only need to differ within a session. An imitation numbers its requests itself.
-func (s *Session) idField(id string) string {
-	if s.imitation != NoImitation {
-		return ""
-	}
-	return `,"id":"` + id + `"`
-}
-
 func (s *Session) encodeHeldConnect() []byte {
-	const fields = `"clientId":"%s","connectionType":"%s",`
+	const fields = `"clientId":"%s","connectionType":"%s"`
 	if s.imitation == NoImitation {
-		return s.encodeRequest(bayeux.MetaConnect, fields+`"id":"4"`, s.ID, s.transport())
+		return s.encodeRequest("4", bayeux.MetaConnect, fields, s.ID, s.transport())
 	}
 	hold := min(ConnectHold, cmp.Or(s.Advice.Timeout, ConnectHold))
-	return s.encodeRequest(bayeux.MetaConnect, fields+`"advice":{"timeout":%d}`, s.ID, s.transport(), hold.Milliseconds())
+	return s.encodeRequest("4", bayeux.MetaConnect, fields+`,"advice":{"timeout":%d}`, s.ID, s.transport(), hold.Milliseconds())
 }
 
-// encodeRequest returns a message with fields.
-func (s *Session) encodeRequest(channel, fields string, args ...any) []byte {
+// encodeRequest returns a message with fields. The ids only need to differ within a session, and an imitation numbers its
+// requests itself. The id comes first as with CometD's clients, because a balancer takes a client that puts it last for Faye's.
+func (s *Session) encodeRequest(id, channel, fields string, args ...any) []byte {
 	if s.imitation != NoImitation {
 		return s.imitateRequest(channel, fields, args...)
 	}
-	b := append(make([]byte, 0, 192), `[{"channel":"`...)
+	b := append(make([]byte, 0, 192), `[{"id":"`...)
+	b = append(append(b, id...), `","channel":"`...)
 	b = append(append(b, channel...), `",`...)
 	return append(s.ext.appendExt(fmt.Appendf(b, fields, args...), channel), "}]"...)
 }
 
 // roundTrip sends a request and waits for its successful reply.
-func (s *Session) roundTrip(channel, fields string, args ...any) (reply *bayeux.Message, err error) {
+func (s *Session) roundTrip(id, channel, fields string, args ...any) (reply *bayeux.Message, err error) {
 	s.setReplyDeadline(0)
-	err = s.Link.Send(s.encodeRequest(channel, fields, args...))
+	err = s.Link.Send(s.encodeRequest(id, channel, fields, args...))
 	for err == nil {
 		f := s.receiveFrame()
 		if reply, err = s.findReply(f, channel); reply != nil {

@@ -1,8 +1,10 @@
 package crowd
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,6 +74,25 @@ func TestHandle(t *testing.T) {
 		}
 		if connected != c.connected || err.Error() != c.err || !slices.Equal(client.ids, []string{"a", "b"}) {
 			t.Errorf("%s: %v, %q, %q", c.replies, connected, err, client.ids)
+		}
+	}
+}
+
+// A balancer takes a client that puts the id last for Faye's, which it treats differently from CometD's.
+func TestRequestsBeginWithTheirID(t *testing.T) {
+	link := &scriptedLink{duplex: true, frames: []string{
+		`{"channel":"/meta/handshake","successful":true,"clientId":"c"}`,
+		`{"channel":"/meta/subscribe","successful":true}`,
+		`{"channel":"/meta/connect","successful":true}`,
+	}}
+	s := Session{Link: link}
+	s.Init(&recorder{}, Options{})
+	if err := errors.Join(s.Handshake(), s.Subscribe("/a"), s.Connect(), s.SendHeldConnect(t.Context(), 0)); err != nil {
+		t.Fatal(err)
+	}
+	for _, request := range link.sent {
+		if !strings.HasPrefix(request, `[{"id":"`) || !json.Valid([]byte(request)) {
+			t.Errorf("got the request %s, want JSON that begins with the id", request)
 		}
 	}
 }
