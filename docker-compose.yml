@@ -4,7 +4,7 @@
 #     docker compose up -d --scale comet=5
 #     docker compose down                     (with --volumes, the keys and stored messages go, too)
 #
-# This prints the URL of the operator's page:
+# This prints the URL of the admin dashboard:
 #
 #     docker compose exec balancer /balancer page --admin $(docker compose port balancer 9090)
 #
@@ -36,7 +36,9 @@ services:
       # The demo page at http://127.0.0.1:8080/. Remove this line, and HALLEY_DEMO_KILL below, if others
       # can connect.
       HALLEY_DEMO_PAGE: "true"
-      # For the operator's page and `docker compose exec balancer /balancer status`.
+      # The balancer prints this address when the cluster is ready. It cannot know which port Docker publishes.
+      HALLEY_DEMO_URL: http://127.0.0.1:${HALLEY_PORT:-8080}
+      # For the admin dashboard and `docker compose exec balancer /balancer status`.
       HALLEY_ADMIN: 0.0.0.0:9090
       HALLEY_ADMIN_TOKEN: ${HALLEY_ADMIN_TOKEN:-}
       HALLEY_ADMIN_TOKEN_AUTO_FILE: /keys/admin/key
@@ -63,7 +65,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 20s
 
-  # The name of a comet is its host name, which is the ID of its container.
+  # The name of a comet is its host name, which is the ID of its container. The balancer labels it comet-1 and so on.
   comet:
     image: *image
     # The balancer's service builds the image. A second `build` would compile everything again.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -13,7 +14,7 @@ import (
 )
 
 // containerNames knows the names of containers. A comet in a container is named after the container's
-// ID, and Docker's DNS server knows the name that `docker ps` shows.
+// ID, and Docker's DNS server knows the name that `docker ps` shows. That name becomes the comet's label.
 type containerNames struct {
 	mu     sync.Mutex
 	labels map[string]label // guarded by mu: by the name of a comet
@@ -22,46 +23,87 @@ type containerNames struct {
 // label is the name of a container, valid for a while. It was looked up by the address of one incarnation.
 // The next incarnation may get a new address, and the old address may go to another container.
 type label struct {
-	text  string
+	text  string // empty if the name is unknown
 	tag   string
 	until time.Time
 }
 
-// lookupRetryDelay is how long to wait after a name server has not answered.
-const lookupRetryDelay = 10 * time.Second
-
-// maxLabels limits how many names are remembered.
-const maxLabels = 1000
+const (
+	// lookupTimeout is how long a list of comets waits for their labels.
+	lookupTimeout = 200 * time.Millisecond
+	// lookupRetryDelay is how long to wait after a name server has not answered.
+	lookupRetryDelay = 10 * time.Second
+	// maxLabels limits how many names are remembered.
+	maxLabels = 1000
+)
 
 // inContainer reports whether the comet's name looks like a container ID.
 func inContainer(s *balancer.CometStatus) bool {
 	return len(s.Name) == 12 && strings.Trim(s.Name, "0123456789abcdef") == ""
 }
 
-// displayName returns the display name of a comet.
-func (c *containerNames) displayName(s *balancer.CometStatus) string {
-	if !inContainer(s) {
-		return s.Called()
-	}
+func isDown(s *balancer.CometStatus) bool { return s.State == balancer.Down.String() }
+
+// addLabels sets the Label of the comets that run in containers, unless a server really has that name. If it sets any,
+// it sorts the comets as they are displayed, because the order of IDs means nothing.
+func (c *containerNames) addLabels(comets []balancer.CometStatus) []balancer.CometStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	known := c.labels[s.Name]
-	if s.State == balancer.Down.String() || (known.tag == s.Tag && time.Now().Before(known.until)) {
-		return cmp.Or(known.text, s.Name)
+	c.lookUpLabels(comets)
+	taken := map[string]bool{}
+	for _, s := range comets {
+		taken[strings.ToLower(s.Called())] = true
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	called := label{cmp.Or(known.text, s.Name), s.Tag, time.Now().Add(lookupRetryDelay)}
-	if u, err := url.Parse(s.URL); err == nil {
-		if names, err := net.DefaultResolver.LookupAddr(ctx, u.Hostname()); err == nil && len(names) > 0 {
-			called = label{containerName(names[0]), s.Tag, time.Now().Add(time.Hour)}
+	hasLabels := false
+	for i, s := range comets {
+		if text := c.labels[s.Name].text; text != "" && !taken[strings.ToLower(text)] {
+			comets[i].Label = text
+			hasLabels = true
 		}
 	}
-	if c.labels == nil || len(c.labels) >= maxLabels {
+	if hasLabels {
+		slices.SortStableFunc(comets, func(a, b balancer.CometStatus) int { return compareLabels(a.Called(), b.Called()) })
+	}
+	return comets
+}
+
+// compareLabels puts comet-10 after comet-9.
+func compareLabels(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+
+// lookUpLabels renews the labels that are missing or outdated. All lookups run at once, so a name server that hangs
+// delays the caller only by lookupTimeout. The caller holds mu.
+func (c *containerNames) lookUpLabels(comets []balancer.CometStatus) {
+	if c.labels == nil || len(c.labels) >= max(maxLabels, 2*len(comets)) {
 		c.labels = map[string]label{}
 	}
-	c.labels[s.Name] = called
-	return called.text
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	renewed := make([]*label, len(comets))
+	var lookups sync.WaitGroup
+	for i := range comets {
+		s := &comets[i]
+		known := c.labels[s.Name]
+		isCurrent := known.tag == s.Tag && time.Now().Before(known.until)
+		if inContainer(s) && !isDown(s) && !isCurrent {
+			lookups.Go(func() { renewed[i] = lookUpLabel(ctx, s, known.text) })
+		}
+	}
+	lookups.Wait()
+	for i, l := range renewed {
+		if l != nil {
+			c.labels[comets[i].Name] = *l
+		}
+	}
+}
+
+// lookUpLabel keeps the former text if the lookup fails.
+func lookUpLabel(ctx context.Context, s *balancer.CometStatus, former string) *label {
+	if u, err := url.Parse(s.URL); err == nil {
+		if names, err := net.DefaultResolver.LookupAddr(ctx, u.Hostname()); err == nil && len(names) > 0 {
+			return &label{containerName(names[0]), s.Tag, time.Now().Add(time.Hour)}
+		}
+	}
+	return &label{former, s.Tag, time.Now().Add(lookupRetryDelay)}
 }
 
 // containerName removes the project that compose puts before a name: halley-comet-1.halley_cloud,

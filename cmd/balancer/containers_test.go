@@ -2,12 +2,15 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/test/dnstest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestContainerName(t *testing.T) {
@@ -29,6 +32,11 @@ func resolveBy(t *testing.T, names *dnstest.Server) {
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, network, names.Addr)
 	}}
+}
+
+// displayName returns the name under which a comet is shown.
+func (c *containerNames) displayName(s *balancer.CometStatus) string {
+	return c.addLabels([]balancer.CometStatus{*s})[0].Called()
 }
 
 // A comet in a container is shown under the name from Docker's DNS, which is looked up once. Others keep their names.
@@ -91,6 +99,29 @@ func TestContainersThatChangeTheirAddresses(t *testing.T) {
 	if !named() {
 		t.Errorf("both have come back: %+v", c.labels)
 	}
+}
+
+// The admin listener must answer within adminTimeout, however many containers there are.
+func TestLookupsWaitTogetherForANameServerThatHangs(t *testing.T) {
+	former := net.DefaultResolver
+	defer func() { net.DefaultResolver = former }()
+	testenv.Run(t, func(t *testing.T) {
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		var comets []balancer.CometStatus
+		for i := range 100 {
+			comets = append(comets, balancer.CometStatus{Name: fmt.Sprintf("%012x", i), URL: fmt.Sprint("http://192.0.2.", i+1)})
+		}
+		var c containerNames
+		began := time.Now()
+		c.addLabels(comets)
+		c.addLabels(comets)
+		if took := time.Since(began); took != lookupTimeout {
+			t.Errorf("two lists took %v, want %v", took, lookupTimeout)
+		}
+	})
 }
 
 // HALLEY_ADMIN is both the balancer's listen address and the address that its commands dial.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,8 +46,8 @@ func (p *process) addDemoPage(ctx context.Context) (err error) {
 // Comets returns one comet per name. A comet that restarts is known twice for a moment.
 func (f *demoFleet) Comets() []demopage.Comet {
 	var all []demopage.Comet
-	for _, s := range f.balancer.Comets() {
-		comet := appComet(&s, f.containers.displayName(&s))
+	for _, s := range f.containers.addLabels(f.balancer.Comets()) {
+		comet := appComet(&s, s.Called())
 		at := slices.IndexFunc(all, func(other demopage.Comet) bool { return other.Name == comet.Name })
 		switch {
 		case at < 0:
@@ -57,9 +56,7 @@ func (f *demoFleet) Comets() []demopage.Comet {
 			all[at] = comet
 		}
 	}
-	slices.SortFunc(all, func(a, b demopage.Comet) int {
-		return cmp.Or(cmp.Compare(len(a.Label), len(b.Label)), cmp.Compare(a.Label, b.Label)) // comet-10 comes after comet-9
-	})
+	slices.SortFunc(all, func(a, b demopage.Comet) int { return compareLabels(a.Label, b.Label) })
 	return all
 }
 
@@ -71,7 +68,7 @@ const dockerRestartTime = 30 * time.Second
 // clients have not noticed yet.
 func appComet(s *balancer.CometStatus, label string) demopage.Comet {
 	comet := demopage.Comet{Name: s.Name, Label: label, URL: s.URL, State: s.State, Drains: len(s.Drains) > 0}
-	if s.State != balancer.Down.String() {
+	if !isDown(s) {
 		comet.Running, comet.Tag, comet.Sessions = true, s.Tag, int(s.Load)
 	} else {
 		comet.Returns = inContainer(s) && time.Since(s.Since) < dockerRestartTime
@@ -121,7 +118,7 @@ func (f *demoFleet) Kill(name string) error {
 
 func (f *demoFleet) isAlive(tag string) bool {
 	return slices.ContainsFunc(f.balancer.Comets(), func(s balancer.CometStatus) bool {
-		return s.Tag == tag && s.State != balancer.Down.String()
+		return s.Tag == tag && !isDown(&s)
 	})
 }
 

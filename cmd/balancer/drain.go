@@ -137,8 +137,9 @@ func isUndrained(comets []balancer.CometStatus, name string) bool {
 
 // drainActions are the admin actions behind rebalance, and behind drain and undrain, which return the comets with the
 // name.
-func drainActions(b *balancer.Balancer) map[string]admin.Action {
-	after := func(r *http.Request, name string, err error) (any, error) {
+func drainActions(b *balancer.Balancer, containers *containerNames) map[string]admin.Action {
+	run := func(r *http.Request, order func(name string) error) (any, error) {
+		name, err := giveOrder(b, containers.addLabels(b.Comets()), r.PathValue("name"), order)
 		switch {
 		case errors.Is(err, balancer.ErrNoSuchComet):
 			return nil, &admin.Failure{Status: http.StatusNotFound, Err: err}
@@ -146,27 +147,27 @@ func drainActions(b *balancer.Balancer) map[string]admin.Action {
 			return nil, &admin.Failure{Status: http.StatusConflict, Err: err}
 		}
 		awaitPeers(r.Context(), b)
-		return b.CometsNamed(name), nil
+		return cometsNamed(b, containers.addLabels(b.Comets()), name), nil
 	}
 	return map[string]admin.Action{
 		"/rebalance": rebalanceAction(b),
 		"/comets/{name}/drain": func(r *http.Request) (any, error) {
-			name, parameters := r.PathValue("name"), r.URL.Query()
+			parameters := r.URL.Query()
 			force := parameters.Get("force") == "true"
 			if err := admin.CheckParams(parameters, "force", "keep"); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
 			if parameters.Get("keep") == "true" {
-				return after(r, name, b.DrainKeepingClients(name, force))
+				return run(r, func(name string) error { return b.DrainKeepingClients(name, force) })
 			}
-			return after(r, name, b.Drain(name, force))
+			return run(r, func(name string) error { return b.Drain(name, force) })
 		},
 		"/comets/{name}/undrain": func(r *http.Request) (any, error) {
-			name, parameters := r.PathValue("name"), r.URL.Query()
+			parameters := r.URL.Query()
 			if err := admin.CheckParams(parameters); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
-			return after(r, name, b.Undrain(name))
+			return run(r, b.Undrain)
 		},
 	}
 }

@@ -20,7 +20,7 @@ var guide = cli.Guide{
 		{Name: "config", Brief: "YAML file; balancer config --example prints one."},
 	},
 	Topics: []cli.Topic{
-		{Title: "The process", Settings: "listen tls-listen admin name path port-file log-level log-format watch-config demo-page"},
+		{Title: "The process", Settings: "listen tls-listen admin name path port-file log-level log-format watch-config demo-page demo-url"},
 		{Title: "Discovery", Page: "routing.md#the-server-list", Settings: "gossip gossip-advertise join comets comets-file dns-interval dns-server"},
 		{Title: "Routing", Page: "routing.md#how-a-client-stays-with-its-server", Settings: "keys place ip-prefix4 ip-prefix6 slow-start route-cookie shared-sessions learn-sessions learn-time"},
 		{Title: "The browser cookie", Settings: "browser-cookie-name browser-cookie-domain browser-cookie-path browser-cookie-max-age browser-cookie-secure " +

@@ -73,12 +73,9 @@ func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gat
 }
 
 func (o *observer) buildOverview(needRestart []string) overview {
-	comets := o.balancer.Comets()
+	comets := o.containers.addLabels(o.balancer.Comets())
 	labels := map[string]string{}
 	for i := range comets {
-		if called := o.containers.displayName(&comets[i]); called != comets[i].Called() {
-			comets[i].Label = called
-		}
 		labels[comets[i].Name] = comets[i].Called()
 	}
 	return overview{
@@ -106,8 +103,8 @@ func (o *observer) run(ctx context.Context) error {
 
 // countSessions returns the number of sessions of all comets, as far as known.
 func (o *observer) countSessions() (n float64) {
-	for _, c := range o.balancer.Comets() {
-		if c.State != balancer.Down.String() {
+	for _, c := range o.containers.addLabels(o.balancer.Comets()) { // A container's name can be looked up only while it runs.
+		if !isDown(&c) {
 			n += float64(c.Load)
 		}
 	}

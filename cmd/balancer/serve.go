@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"sync/atomic"
@@ -68,9 +69,10 @@ func serveCommand() cli.Command {
 //	    │
 //	5 admin        health, readiness, metrics, the comets (with --admin only)
 type process struct {
-	set   *settings
-	log   *zap.Logger
-	level zap.AtomicLevel // of log
+	set    *settings
+	log    *zap.Logger
+	level  zap.AtomicLevel // of log
+	stderr io.Writer
 
 	listeners   startup.Listeners
 	predecessor *handover.Predecessor // the process that hands over the listeners, or nil
@@ -93,7 +95,7 @@ type process struct {
 
 // newProcess builds the parts. Apart from listening, nothing runs yet.
 func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel, events *eventlog.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
-	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
+	p := &process{set: set, log: log, level: level, stderr: call.Stderr, serving: make(chan struct{}), offering: make(chan struct{})}
 	if len(set.Cluster.Join) > 0 {
 		p.firstServer.deadline = time.Now().Add(firstServerWait)
 		p.firstServer.log = log
@@ -145,13 +147,13 @@ func (p *process) buildComponents(ctx context.Context, events *eventlog.Lines, c
 		p.admin = admin.New(admin.Config{
 			Token: p.set.AdminToken, MetricsToken: p.set.MetricsToken, Ready: p.checkReady, Metrics: metrics, LogLevel: &p.level, Page: adminPage(),
 			JSON: map[string]func() any{
-				"/comets":        func() any { return p.balancer.Comets() },
+				"/comets":        func() any { return p.containers.addLabels(p.balancer.Comets()) },
 				"/overview":      func() any { return p.observer.buildOverview(p.reloader.awaitingRestart()) },
 				"/rebalancing":   func() any { return p.balancer.Rebalancing() },
 				"/absent-drains": func() any { return p.balancer.AbsentDrains() },
 				"/balancers":     func() any { return p.balancer.Peers() },
 			},
-			Actions: drainActions(p.balancer),
+			Actions: drainActions(p.balancer, &p.containers),
 		})
 	}
 	return nil
@@ -204,6 +206,11 @@ func (p *process) run(ctx context.Context) error {
 	})
 	if p.demoPage != nil {
 		add("demo-page", runAfter(p.serving, p.demoPage.Run))
+	}
+	if p.demoPage != nil && p.set.demoURL != "" {
+		add("demo-url", runAfter(p.serving, func(ctx context.Context) error {
+			return announceDemoPage(ctx, p.stderr, p.set.demoURL, p.balancer.Comets)
+		}))
 	}
 	if p.admin != nil {
 		add("observer", p.observer.run)

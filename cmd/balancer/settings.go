@@ -29,6 +29,7 @@ type settings struct {
 	HandoverSocket string // empty: none
 	watch          bool   // watch the --config file
 	demoPage       bool
+	demoURL        string
 	stopDelay      time.Duration
 }
 
@@ -78,6 +79,7 @@ func declareServe(s *cli.Settings) *settings {
 		"proxy in front has time to stop sending clients. --stop-time starts after this delay.").Typical(5 * time.Second)
 	s.Duration(&b.StopTime, "stop-time", "How long requests in progress may take to finish when the balancer stops. WebSockets are closed one by one over this time.")
 	s.Bool(&set.demoPage, "demo-page", "Serve the page of `balancer demo` at / and /demo/. Anyone who opens it can drain comets, and kill those that run with --demo-kill. For demonstrations only.")
+	s.String(&set.demoURL, "demo-url", "URL", "With --demo-page, print a line with this address of the page when the cluster is ready.")
 	declareHandover(s, set)
 	declareRouting(s, &b.Routing)
 	declareProxy(s, b)

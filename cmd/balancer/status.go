@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 	"time"
@@ -60,11 +61,20 @@ func statusCommand() cli.Command {
 
 func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "COMET\tSTATE\tSINCE\tREASON\tSESSIONS\tPOLLS\tWEBSOCKETS\tCONNS\tQUEUED\tLOST\tDRAIN\tURL")
+	header := "COMET\tSTATE\tSINCE\tREASON\tSESSIONS\tPOLLS\tWEBSOCKETS\tCONNS\tQUEUED\tLOST\tDRAIN\tURL"
+	showsContainers := slices.ContainsFunc(comets, hasContainerLabel)
+	if showsContainers {
+		header += "\tCONTAINER"
+	}
+	fmt.Fprintln(table, header)
 	for _, c := range comets {
-		fmt.Fprintf(table, "%s\t%s\t%s ago\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\n",
+		fmt.Fprintf(table, "%s\t%s\t%s ago\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s",
 			c.Called(), c.State, now.Sub(c.Since).Round(time.Second), c.Reason, formatSessions(&c),
 			c.Held, c.Tunnels, c.Connections, c.Queue, c.Unknown, formatDrain(&c), c.URL)
+		if showsContainers {
+			fmt.Fprint(table, "\t", formatContainer(&c))
+		}
+		fmt.Fprintln(table)
 	}
 	if len(comets) == 0 {
 		fmt.Fprintln(table, "no comets")
@@ -92,10 +102,18 @@ func printHandshakes(w io.Writer, comets []balancer.CometStatus) error {
 	return lines.Flush()
 }
 
+// formatContainer returns the ID of a comet's container, which is the comet's name in logs and metrics.
+func formatContainer(c *balancer.CometStatus) string {
+	if inContainer(c) {
+		return c.Name
+	}
+	return "-"
+}
+
 // formatSessions returns the approximate number of a comet's sessions, or - if it is down: the last
 // number is probably outdated.
 func formatSessions(c *balancer.CometStatus) string {
-	if c.State == balancer.Down.String() {
+	if isDown(c) {
 		return "-"
 	}
 	return strconv.FormatInt(c.Load, 10)
@@ -103,7 +121,7 @@ func formatSessions(c *balancer.CometStatus) string {
 
 // hasPendingDrain reports whether a comet that is down will continue to drain when it is back.
 func hasPendingDrain(c *balancer.CometStatus) bool {
-	return c.State == balancer.Down.String() && len(c.Drains) > 0
+	return isDown(c) && len(c.Drains) > 0
 }
 
 // formatDrain returns the progress of a drain in a word or two.

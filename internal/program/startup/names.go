@@ -33,7 +33,7 @@ var (
 	Balancer = Names{"balancer", strings.Fields(`
 		access-log access-log-format check check-interval check-path check-timeout comet-cert comet-insecure comet-key
 		comet-max-conns comet-max-held comet-max-queue comet-max-waiting comet-proxy-protocol comet-server-name comet-sources comets
-		comets-file connect-timeout demo-page dial-timeout dns-interval dns-server drain-time fall force forward-headers
+		comets-file connect-timeout demo-page demo-url dial-timeout dns-interval dns-server drain-time fall force forward-headers
 		handover-socket headers-with-underscores handshake-burst handshake-rate handshake-rate-prefix handshake-wait hold hsts ip-prefix4
 		ip-prefix6 json keys learn-sessions learn-time max-body max-conns max-conns-per-ip max-ejected max-idle
 		max-idle-time passive-failures passive-window place proxy-protocol queue-time rebalance-after recheck-interval redial
