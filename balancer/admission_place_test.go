@@ -22,6 +22,7 @@ func crowdConfig() Config {
 	cfg := quickConfig()
 	cfg.TrustedProxies = []string{"127.0.0.1"}
 	cfg.HandshakeWait = maxWait
+	cfg.MaxConns = 100_000 // The default depends on the machine's limit on open files.
 	return cfg
 }
 
@@ -131,6 +132,7 @@ func holdPolls(t *testing.T, cfg Config, n int) (b *testBalancer, kill func()) {
 }
 
 func TestOnlyLostSessionsReturnBeyondTheDefaultRate(t *testing.T) {
+	testenv.LongSimulation(t)
 	const lost = 600
 	for name, c := range map[string]struct {
 		rate, handshakes int

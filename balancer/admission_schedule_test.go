@@ -160,6 +160,7 @@ func (w workload) newClient(t *testing.T, b *testBalancer, random *rand.Rand) *l
 }
 
 func TestSeededSchedulesOfAdmission(t *testing.T) {
+	testenv.LongSimulation(t)
 	for name, addHardship := range hardships {
 		seeds := *scheduleSeeds
 		if addHardship == nil {
@@ -209,6 +210,7 @@ func (w workload) compareWithControl(t *testing.T) {
 
 // The log of this test has the table in docs/reference/performance.md.
 func TestAdmissionOfCrowds(t *testing.T) {
+	testenv.LongSimulation(t)
 	const atOnce = 5000
 	for _, c := range []struct {
 		name string

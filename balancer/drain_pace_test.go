@@ -145,6 +145,7 @@ func oneAtATime(each time.Duration) func(http.ResponseWriter) bool {
 }
 
 func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
+	testenv.LongSimulation(t)
 	for name, c := range map[string]struct {
 		move         func(*plannedMove) time.Duration
 		each, within time.Duration
@@ -170,6 +171,7 @@ func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
 
 // Denials slow a drain, but only as far as its time allows.
 func TestDrainReportsDenials(t *testing.T) {
+	testenv.LongSimulation(t)
 	for name, c := range map[string]struct {
 		users int
 		deny  func(http.ResponseWriter)

@@ -20,11 +20,12 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/valyala/fasthttp"
 )
 
 // A request that leaves the fast path is counted by its reason and still answered. The connection then returns to the
@@ -190,12 +191,13 @@ func TestFastPathDoesNotWaitForever(t *testing.T) {
 //
 // Serial: its clients take all processors.
 func TestKillUnderManyPolls(t *testing.T) {
+	polls := testenv.Clients(1000)
+	testenv.NeedFiles(t, 4*polls)
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holdConnects(&a, &held))
 	other := newFakeComet(t, "b", answerOK)
 	b := runBalancer(t, quickConfig(), gossipOf(a, other))
-	polls := testenv.Clients(1000)
 	answers := make([]string, polls)
 	var wg sync.WaitGroup
 	for i := range polls {

@@ -46,6 +46,7 @@ type schedule struct {
 // Two or three faults are in force at once. No session is ended on a server that works, unless it has a failing health page of its
 // own. A dead server is left in bounded time, and new users get in, as long as any server works.
 func TestSeededSchedulesOfSimultaneousFaults(t *testing.T) {
+	testenv.LongSimulation(t)
 	for _, size := range []int{1, 2, 3, 10} {
 		for _, faults := range []int{2, 3} {
 			for seed := range *scheduleSeeds {

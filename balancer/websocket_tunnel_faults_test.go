@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -99,7 +100,7 @@ func testTunnelsUnderFaults(t *testing.T, way tunnelDriver) {
 			a := newFakeComet(t, "a", rawSocket(comets))
 			b := way.startWithComets(t, quickConfig(), a)
 			var wg sync.WaitGroup
-			for i := range testenv.Clients(16) {
+			for i := range testenv.Clients(testenv.Rounds(2, 16)) {
 				rnd := rand.New(rand.NewPCG(uint64(round), uint64(i)))
 				down, up := randomFrames(rnd, 20), randomFrames(rnd, 20)
 				client, br, _ := b.rawDial("")

@@ -46,8 +46,8 @@ func TestExampleIsRight(t *testing.T) {
 			t.Errorf("status %d: %s\n%s", got.status, got.stderr, text)
 		}
 	}
-	if host, err := os.Hostname(); err == nil && strings.Contains(example, host) {
-		t.Errorf("names this machine, %s", host)
+	if got, want := regexp.MustCompile(`(?m)^#?name:.*`).FindString(example), "#name: node-1"; got != want {
+		t.Errorf("got %q, want %q instead of this machine's name", got, want)
 	}
 }
 

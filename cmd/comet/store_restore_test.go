@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestStoreRestore(t *testing.T) {
@@ -40,9 +41,7 @@ func TestStoreRestore(t *testing.T) {
 
 func TestRootDoesNotRestoreTheStoreOfAnotherUser(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file to another user")
-	}
+	testenv.Need(t, "root")                              // Only root can give a file to another user.
 	for _, owned := range []string{"halley-node", "."} { // after root has unpacked a backup, only the directory is the user's
 		dir := t.TempDir()
 		if err := errors.Join(os.WriteFile(filepath.Join(dir, "halley-node"), nil, 0o600), os.Chown(filepath.Join(dir, owned), 65534, -1)); err != nil {

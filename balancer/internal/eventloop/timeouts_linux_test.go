@@ -4,6 +4,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Deadlines expire in the order in which they were set, unless they were cleared or their socket closed.
@@ -156,8 +158,9 @@ func testRestsAfterTheLastDeadline(t *testing.T, adopted adopter) {
 }
 
 func testTellsWhatHappenedBeforeDeadlines(t *testing.T, adopted adopter) {
-	l, _ := startLoop(t)
 	const sockets = 2*maxEvents + 10
+	testenv.NeedFiles(t, 2*sockets)
+	l, _ := startLoop(t)
 	late := 0 // in the loop
 	told := make(chan struct{}, 2*sockets)
 	h := handlerFunc(func(s *Socket, e Events) {

@@ -11,12 +11,12 @@ import (
 
 func (h *manualTunnel) isCutOff() bool { return h.l.owner.(*owner).cutOffs.Load() > 0 }
 
-// makeHalfOpen has the tunnel's socket drop every packet of the client.
+// makeHalfOpen has the tunnel's socket drop every packet of the client, by demanding a higher TTL than they have. A socket
+// filter would need a privilege.
 func (h *manualTunnel) makeHalfOpen() {
-	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
 	h.do(func() {
 		h.l.client.Control(func(fd uintptr) {
-			if err := unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll); err != nil {
+			if err := unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 255); err != nil {
 				h.t.Error(err)
 			}
 		})

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The balancer's network fails, servers pause and one of them dies, in random order. The clients of the two servers that
 // live keep their sessions throughout.
 func TestClientsOfHealthyServersKeepTheirSessions(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		comets, b := c.AddComets(3), c.AddBalancer()

@@ -16,6 +16,7 @@ import (
 // Faults overlap while the comets publish, write and see users come and go. Nothing is ever doubled or out of order, and
 // after each healing all comets agree, without a restart of those that have survived.
 func TestSmallCloudsConverge(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	converge(t, "5 comets, short faults", 5, 0, 0, time.Second, time.Second, 5*time.Second, 5*time.Second)
 	if testenv.Thorough() {

@@ -15,6 +15,9 @@
 // consistency checks of all parts run, also of those that were killed. A goroutine that is left fails the test. A test
 // that has failed prints the end of the cloud's log.
 //
+// By default, only the basic tests of each feature run. The others call testenv.LongSimulation, and need
+// HALLEY_TEST_SIMULATIONS=on.
+//
 // # Durable channels
 //
 // Comets with the option [Durable] share [Cloud.Store], which is in memory and has faults of its own, as has each comet's

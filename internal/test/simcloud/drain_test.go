@@ -83,6 +83,7 @@ func TestDrainOfAQuietCometIsQuickAndCountsEachClient(t *testing.T) {
 }
 
 func TestIdlePollsEndAtTheDrainRateAndLoseNothing(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		const clients, perSecond = 30, 10
@@ -125,6 +126,7 @@ func TestDrainWaitsAsLongAsTheCometWaitsForAPoll(t *testing.T) {
 }
 
 func TestSessionThatIsTakenBackCountsOnceWhenItHasLeft(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for _, why := range []occasion{onDrain, onRebalancing} {
 		t.Run(string(why), func(t *testing.T) {
@@ -172,6 +174,7 @@ func (p *slowLogins) CanHandshake(*comet.Session, *comet.Message) comet.Decision
 
 // The upgrade of a WebSocket is quick however slow the logins are, so it must not set the pace.
 func TestClientsLeaveOnlyAsFastAsTheyGetNewSessions(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	const clients, longestAway = 200, 4 * time.Second
 	for name, tc := range map[string]struct {

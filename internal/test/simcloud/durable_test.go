@@ -7,11 +7,13 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Faults of comets, balancers and the store follow each other at random and overlap. The promise holds after each, and
 // in the end every subscriber has all that is kept.
 func TestDurableRandomFaults(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		c.AddComets(3, simcloud.Durable("/orders/**"))

@@ -14,11 +14,13 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Durable channels are turned on, changed, moved to another store and turned off, one comet at a time. Meanwhile the
 // clients of the other comets publish and get everything once. So does one that comes as soon as its comet has started.
 func TestDurableRollingRestarts(t *testing.T) {
+	testenv.LongSimulation(t)
 	var another *memstore.Log // made in the bubble that uses it
 	for name, change := range map[string]struct {
 		from, to func(*simcloud.CometConfig)

@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // These tests are rows of the table of failures in docs/reference/failures.md, with the times that it promises.
@@ -142,6 +143,7 @@ func TestNoCometIsHealthy(t *testing.T) {
 }
 
 func TestBrokenLinkLosesNothing(t *testing.T) {
+	testenv.LongSimulation(t)
 	for name, fault := range map[string]func(*scene){
 		"reset": func(s *scene) {
 			s.links().Swallow()

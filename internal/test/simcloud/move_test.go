@@ -8,6 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // feedPause lets several messages of each feed fall into each move.
@@ -36,6 +37,7 @@ func TestSessionsContinueThroughARollingRestart(t *testing.T) {
 }
 
 func TestSessionsContinueThroughDrains(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newMoveScene(c, 2)
@@ -59,6 +61,7 @@ func TestSessionsContinueThroughDrains(t *testing.T) {
 }
 
 func TestSessionsContinueWhenTwoCometsStopTogether(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for _, lag := range []time.Duration{0, 20 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(lag.String(), func(t *testing.T) {
@@ -137,6 +140,7 @@ func TestClientsWithoutABalancerHandshake(t *testing.T) {
 }
 
 func TestSessionsContinueThroughARebalancing(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newMoveScene(c, 1)
@@ -152,6 +156,7 @@ func TestSessionsContinueThroughARebalancing(t *testing.T) {
 }
 
 func TestSessionStaysIfTheRebalancingFindsNoRoomForIt(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newMoveScene(c, 1)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // These tests make an attempt to move or to find a session fail, for a reason that must not end the session.
@@ -12,6 +13,7 @@ import (
 const promptPause = 200 * time.Millisecond
 
 func TestMovesOutlastAChangeOfMembership(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, change := range map[string]func(s *askScene, empty *simcloud.Comet){
 		"a comet joins":  func(s *askScene, _ *simcloud.Comet) { s.StartComet(s.options...) },
@@ -37,6 +39,7 @@ func TestMovesOutlastAChangeOfMembership(t *testing.T) {
 
 // The steps after the Cut take milliseconds, so the seeded schedules rarely meet them.
 func TestSessionContinuesThroughTroubleAtEachStep(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, disturb := range map[string]func(*disturbedMove){
 		"pause": func(m *disturbedMove) {
@@ -138,6 +141,7 @@ func TestDrainedCometTakesASessionBackAfterRepeatedFailures(t *testing.T) {
 }
 
 func TestStoppingCometDeliversTheQueueAfterRepeatedFailures(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, timeout := range map[string]time.Duration{"the time runs out": 25 * time.Second, "the attempts run out": 10 * time.Minute} {
 		t.Run(name, func(t *testing.T) {

@@ -106,6 +106,7 @@ func (m *disturbedMove) awaitEnd() {
 
 // The sweep is only worth its name if the move is over at its end.
 func TestUndisturbedMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for _, kind := range clientKinds {
 		for _, isStopped := range []bool{true, false} {
@@ -124,6 +125,7 @@ func TestUndisturbedMove(t *testing.T) {
 
 // Here the hops count from the command, so that some pauses begin before the order to release has arrived.
 func TestPauseBeforeTheRelease(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	webSocket := clientKinds[1]
 	for hops := range 12 {
@@ -145,6 +147,7 @@ func TestPauseBeforeTheRelease(t *testing.T) {
 }
 
 func TestKillDuringAMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	forEachMoment(t, func(m *disturbedMove) {
 		m.awaitMoment()
@@ -157,6 +160,7 @@ func TestKillDuringAMove(t *testing.T) {
 }
 
 func TestBrokenLinkDuringAMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	forEachMoment(t, func(m *disturbedMove) {
 		m.awaitMoment()
@@ -170,6 +174,7 @@ func TestBrokenLinkDuringAMove(t *testing.T) {
 }
 
 func TestLogoutDuringAMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	forEachMoment(t, func(m *disturbedMove) {
 		id := m.client.ClientID()
@@ -193,6 +198,7 @@ func TestLogoutDuringAMove(t *testing.T) {
 
 // A change of the subscriptions takes effect, or the client is told that it has not.
 func TestChangeOfSubscriptionsDuringAMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	const quiet = "/quiet"
 	for name, change := range map[string]struct {
@@ -231,6 +237,7 @@ func TestChangeOfSubscriptionsDuringAMove(t *testing.T) {
 
 // A publish may fail visibly. Those that succeed arrive once and in order, and the session continues.
 func TestPublishDuringAMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	const said = "/said"
 	forEachMoment(t, func(m *disturbedMove) {

@@ -8,11 +8,13 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A comet has started during the pause of another, which then stops. The clients return at each step of the link between the
 // two, also while it stands in only one direction.
 func TestWebSocketsReachACometThatIsStillLinking(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for latency := 4 * time.Millisecond; latency <= 20*time.Millisecond; latency += 4 * time.Millisecond {
 		t.Run(fmt.Sprint(latency), func(t *testing.T) {

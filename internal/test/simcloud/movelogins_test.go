@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const (
@@ -67,6 +68,7 @@ func forEachTransport(t *testing.T, test func(*simcloud.Cloud, client.Transport)
 }
 
 func TestUserPresenceAndExpiryMoveWithTheSession(t *testing.T) {
+	testenv.LongSimulation(t)
 	forEachTransport(t, func(c *simcloud.Cloud, transport client.Transport) {
 		const lifetime = 5 * time.Minute
 		old := c.AddComets(1, withTokens(c, presentKey))[0]
@@ -142,6 +144,7 @@ func (b *cookieBackend) takes(cookie string) func(*simcloud.CometConfig) {
 }
 
 func TestLoginByCookieMovesOnlyToACometThatTakesTheCookie(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for cookie, continues := range map[string]bool{"login": true, "another": false} {
 		t.Run(cookie, func(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // These tests are about how many moves are under way at once, and what becomes of sessions that have to wait.
 
 // Two comets with 32 open questions each need 6 s for these sessions, so all can continue unless too many move at once.
 func TestMovesKeepPaceWithASlowBackend(t *testing.T) {
+	testenv.LongSimulation(t)
 	forStopAndDrain(t, func(c *simcloud.Cloud, why occasion) {
 		s := newAskScene(c)
 		s.addPollers(300, time.Second, teamChannels(2)...)
@@ -26,6 +28,7 @@ func TestMovesKeepPaceWithASlowBackend(t *testing.T) {
 // The new comet can ask about two of these sessions a second. To the balancer, the first moves look as if they hung, but
 // none would finish in time if it let as many more go.
 func TestDrainDoesNotOverloadAVerySlowBackend(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newAskScene(c)
@@ -73,6 +76,7 @@ func TestOnlyOneOfSimultaneousPollsIsAProbe(t *testing.T) {
 
 // These hanging moves are more than the arrival of a single probe makes room for.
 func TestDrainGetsPastMoreHangingMovesThanItHasRoomFor(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		const (
@@ -114,6 +118,7 @@ func TestDrainGetsPastMoreHangingMovesThanItHasRoomFor(t *testing.T) {
 }
 
 func TestHangingMovesDoNotHoldUpTheRest(t *testing.T) {
+	testenv.LongSimulation(t)
 	forStopAndDrain(t, func(c *simcloud.Cloud, why occasion) {
 		const (
 			hanging = 8
@@ -146,6 +151,7 @@ func TestHangingMovesDoNotHoldUpTheRest(t *testing.T) {
 
 // The new comet would need 25 s to ask about all sessions, and the stop has 15 s.
 func TestSessionsThatCannotMoveInTimeGetTheirQueues(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newAskScene(c)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // newSceneBeforeADrain starts three comets, of which old has a client of each kind.
@@ -19,6 +20,7 @@ func newSceneBeforeADrain(c *simcloud.Cloud) (s *moveScene, old *simcloud.Comet)
 
 // A drain ends idle polls. A comet that does not notice, because it is paused or unreachable, still writes messages to them.
 func TestPollsThatADrainEndsOutlastAnOutage(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for _, isPaused := range []bool{true, false} {
 		for _, outage := range []time.Duration{time.Second, 3 * time.Second, longestOutage} {
@@ -72,6 +74,7 @@ func TestPollsOutlastAPauseAtTheEndOfADrain(t *testing.T) {
 // Sessions wait for the link. That of a WebSocket which the balancer cannot keep open, as is true of all in virtual time,
 // waits only for 2 s, and is then drained.
 func TestDrainWhileALinkIsDown(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for outage, webSocketSessions := range map[time.Duration]int{1500 * time.Millisecond: 1, longestOutage: 2} {
 		t.Run(fmt.Sprint(outage), func(t *testing.T) {

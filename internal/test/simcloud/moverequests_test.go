@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
@@ -93,6 +94,7 @@ func (k *bareClient) comet() *simcloud.Comet {
 
 // Balancers share nothing, so each has to find a moved session by itself, also after its own restart.
 func TestClientWithoutCookiesAlternatesBetweenBalancers(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, isJSONP := range map[string]bool{"POST": false, "JSONP": true} {
 		t.Run(name, func(t *testing.T) {
@@ -208,6 +210,7 @@ func TestClientThatStaysAwayLosesItsSession(t *testing.T) {
 }
 
 func TestInventedClientIDsDoNotKeepSessionsFromMoving(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newMoveScene(c, 3)

@@ -18,6 +18,7 @@ import (
 // Each schedule combines troubles of which none is a reason to end a session. So all sessions must continue, with every
 // message once and in order.
 func TestSessionsContinueThroughSeededSchedules(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	rounds := testenv.Rounds(6, 60)
 	if testenv.Race { // The larger sample would take minutes.

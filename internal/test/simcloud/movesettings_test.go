@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/comet/ext/activity"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // reconnectingSoon keeps a client's own pause short when its WebSocket closes for a move.
@@ -50,6 +51,7 @@ func TestSessionsMoveIfOnlyWebSocketsAreAllowed(t *testing.T) {
 }
 
 func TestIdleTimeMovesWithTheSession(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	const stay = 2 * time.Minute // at each comet but the last
 	limited := activity.New(activity.Client, 5*time.Minute)

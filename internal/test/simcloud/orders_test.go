@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // trio is three balancers with four clients each, all on the first of two comets.
@@ -82,6 +83,7 @@ func (s trio) cutOffThird() {
 }
 
 func TestDrainOutlastsTheRestartOfEachBalancer(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, keep := range map[string]bool{"move": false, "keep": true} {
 		t.Run(name, func(t *testing.T) {
@@ -152,6 +154,7 @@ func TestLatestOrderWinsAfterASplit(t *testing.T) {
 }
 
 func TestBalancersRebalanceInTurn(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, after := range map[string]time.Duration{"ordered": 0, "automatic": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {

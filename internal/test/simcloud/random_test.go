@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Faults follow each other at random and overlap. No session ever gets a message twice, and once the faults have ended
 // the cloud becomes whole by itself.
 func TestRandomFaults(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		c.AddComets(3)

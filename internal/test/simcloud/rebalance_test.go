@@ -9,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // lopsided runs test on a cloud with one comet, which has n clients of either transport, and then the given number more.
@@ -128,6 +129,7 @@ func TestRebalanceOfSeveralBalancers(t *testing.T) {
 }
 
 func TestRebalanceKeepsToSlowStart(t *testing.T) {
+	testenv.LongSimulation(t)
 	lopsided(t, 20, 1, func(cfg *balancer.Config) { cfg.Routing.SlowStart = 40 * time.Second }, func(c *simcloud.Cloud, b *simcloud.Balancer) {
 		rebalance(c, b)
 		time.Sleep(time.Until(b.StatusOf(c.Comets[1]).Since.Add(22 * time.Second)))
@@ -141,6 +143,7 @@ func TestRebalanceKeepsToSlowStart(t *testing.T) {
 
 // The command plans anew for the comets that are left.
 func TestRebalanceWhileTheCometsChange(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, change := range map[string]func(*simcloud.Balancer, *simcloud.Comet) error{
 		"death": func(_ *simcloud.Balancer, k *simcloud.Comet) error { k.Kill(); return nil },
@@ -205,6 +208,7 @@ func TestRebalanceCountsClientsBetweenPolls(t *testing.T) {
 }
 
 func TestNoRebalancingByDefault(t *testing.T) {
+	testenv.LongSimulation(t)
 	lopsided(t, 6, 1, nil, func(c *simcloud.Cloud, b *simcloud.Balancer) {
 		time.Sleep(2 * time.Minute)
 		wantClients(c, 6, 0)
@@ -213,6 +217,7 @@ func TestNoRebalancingByDefault(t *testing.T) {
 
 // The setting waits for the end of a rolling restart, acts once, and then rests, on two balancers at a time.
 func TestRebalanceAfter(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		const after = 20 * time.Second
@@ -247,6 +252,7 @@ func TestRebalanceAfter(t *testing.T) {
 
 // An automatic rebalancing gives way to a drain, and waits for calm again.
 func TestRebalanceAfterStopsForADrain(t *testing.T) {
+	testenv.LongSimulation(t)
 	const after = 20 * time.Second
 	lopsided(t, 12, 2, func(cfg *balancer.Config) { cfg.RebalanceAfter, cfg.DrainRate = after, 1 }, func(c *simcloud.Cloud, b *simcloud.Balancer) {
 		c.Until("it has begun", func() bool { s := b.Rebalancing(); return s != nil && s.Moved >= 2 })
@@ -268,6 +274,7 @@ func TestRebalanceAfterStopsForADrain(t *testing.T) {
 
 // A comet at its limit seems healthy again after a few seconds, and still has no room.
 func TestRebalanceAfterRestsBesideAFullComet(t *testing.T) {
+	testenv.LongSimulation(t)
 	const after = 10 * time.Second
 	lopsided(t, 0, 0, func(cfg *balancer.Config) { cfg.RebalanceAfter, cfg.Routing.SlowStart = after, 0 }, func(c *simcloud.Cloud, b *simcloud.Balancer) {
 		for range 12 {

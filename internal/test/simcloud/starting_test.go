@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/movewire"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -125,6 +126,7 @@ func TestStartingCometDeclinesOrdersAtOnce(t *testing.T) {
 }
 
 func TestStartingCometsDoNotWaitForEachOthersReadiness(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		c.Network.SetLatency(joinLatency)

@@ -25,6 +25,7 @@
 // # Variables of the environment
 //
 //	HALLEY_REQUIRE=node,java,...  A test that lacks one of these tools fails instead of being skipped.
-//	HALLEY_TEST_THOROUGH=on       See [NeedRealTime], [Rounds] and [AllowSockets].
+//	HALLEY_TEST_THOROUGH=on       See [NeedRealTime], [Rounds] and [AllowSockets], and proc.Repeats in e2e.
+//	HALLEY_TEST_SIMULATIONS=on    See [LongSimulation].
 //	HALLEY_STRICT=1               Bounds are asserted as written. Otherwise they are four times as wide.
 package testenv

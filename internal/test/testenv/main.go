@@ -3,6 +3,7 @@ package testenv
 import (
 	"flag"
 	"net/http"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -22,7 +23,11 @@ func parallelTests() int {
 }
 
 // SideBySide raises the number of parallel tests that run at a time, unless -parallel is given. TestMain calls it.
+// It also removes the machine's HTTP proxy from the environment, which could not reach the servers of a test.
 func SideBySide() {
+	for _, name := range []string{"HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy"} {
+		_ = os.Unsetenv(name) // It fails only for an invalid name.
+	}
 	// Closing an httptest.Server closes the idle connections of http.DefaultTransport, which can fail
 	// another test's request.
 	if shared, ok := http.DefaultTransport.(*http.Transport); ok {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/net/openfiles"
 )
 
 // RequireVar names the variable that lists, comma-separated, the tools whose
@@ -28,6 +30,7 @@ var probes = map[string]func() error{
 	"haproxy": sync.OnceValue(func() error { return errOf(System("haproxy")) }),
 	"nginx":   sync.OnceValue(func() error { return errOf(System("nginx")) }),
 
+	"root":         probeRoot,
 	"curl":         func() error { return inPath("curl") },
 	"python":       func() error { return inPath("python3") },
 	"openssl":      func() error { return inPath("openssl") },
@@ -45,7 +48,7 @@ var probes = map[string]func() error{
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
 // make and enter), "haproxy", "nginx", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
-// "kubernetes" (its control plane), "pods" (its node), "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
+// "kubernetes" (its control plane), "pods" (its node), "python", "redis", "systemd" or "root". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]
@@ -54,6 +57,16 @@ func Need(tb testing.TB, what string) {
 		return
 	}
 	skipOrFail(tb, what, probe(), os.Getenv(RequireVar))
+}
+
+// NeedFiles skips the test unless the process may open so many files beyond what its other tests may be using. When
+// HALLEY_REQUIRE lists "files", the test fails instead.
+func NeedFiles(tb testing.TB, n int) {
+	tb.Helper()
+	const forOtherTests = 512
+	if limit := openfiles.Limit(); limit > 0 && limit < n+forOtherTests {
+		Lacks(tb, "files", fmt.Errorf("the limit on open files is %d, and the test wants %d; see ulimit -Hn", limit, n+forOtherTests))
+	}
 }
 
 // Lacks is Need for what turns out to be missing later, such as packages that an installed tool cannot
@@ -74,6 +87,13 @@ func skipOrFail(tb testing.TB, what string, missing error, require string) {
 		return
 	}
 	tb.Skipf("skipped: needs %s (%v)", what, missing)
+}
+
+func probeRoot() error {
+	if os.Geteuid() != 0 {
+		return errors.New("not root")
+	}
+	return nil
 }
 
 func probePods() error {
@@ -120,8 +140,8 @@ func probeNetns() error {
 	if err := inPath("ip"); err != nil {
 		return err
 	}
-	if os.Geteuid() != 0 {
-		return errors.New("not root")
+	if err := probeRoot(); err != nil {
+		return err
 	}
 	name := fmt.Sprintf("halley-probe%d", os.Getpid())
 	for _, args := range [][]string{{"netns", "add", name}, {"netns", "exec", name, "true"}, {"netns", "del", name}} {
