@@ -49,18 +49,19 @@ func TestSocketActivationUnderLoad(t *testing.T) {
 		b = c.ActivatedBalancer("balancer", socket, flags...)
 	}
 	b.Covers(comets...)
-	crowd.settle()
 	// What a comet wrote in the moment in which the balancer let go of a connection.
 	lost := map[client.Transport]int{}
-	for _, n := range crowd.clients {
-		for _, gap := range n.gaps(t, crowd.last) {
-			lost[n.transport] += gap
+	for n, v := range crowd.settle() {
+		lost[n.transport] += len(v.Lost)
+		v.Lost = nil // They are judged below.
+		if err := v.Err(); err != nil {
+			t.Error(err)
 		}
 	}
 	if n := crowd.moves(); n != 0 {
 		t.Errorf("clients have handshaken anew %d times", n)
 	}
-	t.Logf("%d messages; of %d clients of each transport some have lost %v of them", crowd.last, len(crowd.clients)/2, lost)
+	t.Logf("%d messages; of %d clients of each transport some have lost %v of them", crowd.publisher.Sent(), len(crowd.clients)/2, lost)
 	// Over HTTP that is nothing. A WebSocket is closed plainly when its comet takes longer
 	// to say its last word than the balancer has.
 	each := map[client.Transport]int{client.LongPolling: 0, client.WebSocket: 2}

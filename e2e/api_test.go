@@ -72,7 +72,6 @@ func TestAPIReachesAUser(t *testing.T) {
 	c.APIToken = apiToken
 	flags := []string{"--jwt-secret-file", c.File("secret", secret), "--anonymous", "--drain-timeout", "1s"}
 	comets := []*cloud.Comet{c.Comet("a", flags...), c.Comet("b", flags...)}
-	c.Linked(comets...)
 	b := c.Balancer("balancer")
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": name, "exp": time.Now().Add(time.Hour).Unix()}).SignedString([]byte(secret))
 	if err != nil {
@@ -139,7 +138,6 @@ func TestAPICallerOutlivesAComet(t *testing.T) {
 			plain := c.Comet("plain")
 			c.APIToken = apiToken
 			comets := []*cloud.Comet{c.Comet("a"), c.Comet("b"), plain}
-			c.Linked(comets...)
 			var b *cloud.Balancer
 			if discovery == "gossip" {
 				b = c.Balancer("balancer")

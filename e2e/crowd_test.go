@@ -8,9 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
@@ -28,11 +30,7 @@ type crowd struct {
 	b       *cloud.Balancer
 	refused float64
 
-	// The publisher, while there is one; it ends when quiet is closed.
-	publisher  *wire.Client
-	quiet      chan struct{}
-	published  chan int
-	last, rate int // the last number, and how many there are in a second
+	publisher *delivery.Publisher // nil before hears
 
 	// Those who come and go, until left is closed.
 	left  chan struct{}
@@ -61,7 +59,6 @@ func newCrowd(t *testing.T, b *cloud.Balancer, net string, n int, transports ...
 	t.Cleanup(func() {
 		c.leave()
 		c.load.Wait()
-		c.silence()
 	})
 	c.until("all have subscribed", (*numbered).subscribed)
 	return c
@@ -139,27 +136,13 @@ func (c *crowd) gathers(tag string) {
 // hears begins to publish at a comet, so many numbers a second.
 func (c *crowd) hears(at *cloud.Comet, rate int) {
 	c.t.Helper()
-	p := wire.New(c.t, at.URL())
-	p.MustHandshake()
-	c.publisher, c.rate, c.quiet, c.published = p, rate, make(chan struct{}), make(chan int, 1)
-	go func() { c.published <- publishNumbers(c.t, p, c.channel, c.last, rate, c.quiet) }()
-}
-
-// silence ends the publisher, if there is one.
-func (c *crowd) silence() {
-	if c.publisher != nil {
-		close(c.quiet)
-		c.last = <-c.published
-		c.publisher.Close()
-		c.publisher = nil
+	w := wire.New(c.t, at.URL())
+	w.MustHandshake()
+	cfg := delivery.Config{Name: "numbers", Publish: delivery.Through(w, c.channel), Pause: time.Second / time.Duration(rate)}
+	for _, k := range c.clients {
+		cfg.Readers = append(cfg.Readers, k.Reader)
 	}
-}
-
-// heard ends the publisher, and waits until all have its last number.
-func (c *crowd) heard() {
-	c.t.Helper()
-	c.silence()
-	c.until("the last message", func(n *numbered) bool { return n.has(c.last) })
+	c.publisher = delivery.Start(c.t, cfg)
 }
 
 // moves is how often those who stay have handshaken anew.
@@ -190,30 +173,36 @@ func (c *crowd) wantMovers() {
 	}
 }
 
-// settle ends the load; when it returns all that was published has come.
-func (c *crowd) settle() {
+// settle ends the load, waits for the last message, and returns the verdict on each client that stays.
+func (c *crowd) settle() map[*numbered]delivery.Verdict {
 	c.t.Helper()
 	c.leave()
 	c.load.Wait()
-	c.heard()
+	if c.publisher == nil {
+		return nil
+	}
+	c.until("all have subscribed", (*numbered).subscribed)
+	c.publisher.Stop()
+	verdicts := map[*numbered]delivery.Verdict{}
+	for _, k := range c.clients {
+		verdicts[k] = k.Await(c.t, c.publisher.Series())
+		k.wantWell(c.t)
+	}
+	return verdicts
 }
 
 // end settles, and wants the clients to have missed nothing but by moves, which it tells
 // of. Nobody may have been refused.
 func (c *crowd) end() {
 	c.t.Helper()
-	c.settle()
-	for _, transport := range bothTransports {
-		clients, moves, missed, most := 0, 0, 0, 0
-		for _, k := range c.clients {
-			if k.transport == transport {
-				m := k.missed(c.t, c.last)
-				clients, moves, missed, most = clients+1, moves+k.moved(), missed+m, max(most, m)
-			}
+	missed := map[client.Transport]int{}
+	for k, v := range c.settle() {
+		if err := v.Err(); err != nil {
+			c.t.Error(err)
 		}
-		c.t.Logf("%s: %d clients moved %d times; of %d messages at %d a second they missed %d in all, at most %d each",
-			transport, clients, moves, c.last, c.rate, missed, most)
+		missed[k.transport] += len(v.Missed)
 	}
+	c.t.Logf("%d clients moved %d times, and missed so many messages: %v", len(c.clients), c.moves(), missed)
 	if n := refusedRequests(c.b) - c.refused; n != 0 {
 		c.t.Errorf("%v requests were refused: %v", n, c.b.Refusals())
 	}

@@ -18,7 +18,6 @@ func TestDemoPageKillsAComet(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
 	willing, firm := c.Comet("willing", "--demo-kill"), c.Comet("firm")
-	c.Linked(willing, firm)
 	front, plain := c.Balancer("front", "--demo-page"), c.Balancer("plain")
 	front.Covers(willing, firm)
 	plain.Covers(willing, firm)

@@ -102,7 +102,7 @@ func TestAllCometsDown(t *testing.T) {
 			waiting <- err
 		}()
 		c.Comet("comet-1")
-		b.Ready()
+		b.LetsIn()
 		if err := <-waiting; err != nil {
 			t.Errorf("a socket opened before the comet came: %v", err)
 		}

@@ -14,7 +14,7 @@ import (
 
 // A comet that leaves in order under load sends its clients away with all that was
 // queued for them, at the rate that it was told. They miss what is published until they have subscribed
-// elsewhere.
+// elsewhere. No request of a visitor fails, neither then nor when the comet comes back.
 func TestDrainingCometLosesOnlyTheMove(t *testing.T) {
 	const (
 		drainTimeout = 30 * time.Second
@@ -23,10 +23,11 @@ func TestDrainingCometLosesOnlyTheMove(t *testing.T) {
 	c := cloud.New(t)
 	leaves := c.Comet("comet-1", "--drain-timeout", drainTimeout.String(), "--drain-rate", strconv.Itoa(rate), withoutMoves)
 	stays := c.Comet("comet-2")
-	c.Linked(leaves, stays)
 	b := c.Balancer("balancer")
 	b.Covers(leaves, stays)
 
+	visitors := newCrowd(t, b, "22", 0)
+	visitors.visited(4, wholeVisit)
 	var sessions float64
 	var took time.Duration
 	r := audit(t, b.URL(), 64, func() {
@@ -36,7 +37,9 @@ func TestDrainingCometLosesOnlyTheMove(t *testing.T) {
 			t.Errorf("the comet ended with %d", status)
 		}
 		took = time.Since(began)
+		b.Covers(c.Comet(leaves.Name, "--listen", leaves.Listen))
 	})
+	visitors.end()
 	wantOnlyTheMove(t, r)
 	sent := time.Duration(sessions / rate * float64(time.Second)) // how long sending them away takes
 	if latest := sent + testenv.Bound(2*time.Second); took < sent/2 || took > latest {

@@ -52,7 +52,6 @@ func TestBalancerDrainsAComet(t *testing.T) {
 	c := cloud.New(t)
 	left := c.Comet("comet-1", "--timeout", "4s", withoutMoves)
 	stays := c.Comet("comet-2", "--timeout", "4s")
-	c.Linked(left, stays)
 	b := c.Balancer("balancer", "--drain-time", "20s", "--drain-rate", fmt.Sprint(perSecond))
 	b.Covers(left, stays)
 
@@ -61,7 +60,7 @@ func TestBalancerDrainsAComet(t *testing.T) {
 	busy.reaches(tagOf(t, left))
 	busy.spread()
 	busy.hears(stays, 200)
-	busy.until("messages flow", func(n *numbered) bool { return n.count() > 20 })
+	busy.until("messages flow", func(n *numbered) bool { return n.Count() > 20 })
 
 	began := time.Now()
 	if _, err := askAdmin(b, http.MethodPost, "/comets/comet-1/drain"); err != nil {

@@ -149,7 +149,6 @@ func TestEachKeyAlone(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
-	c.Linked(comets...)
 	for _, tc := range []struct {
 		name, keys, place, reason string
 		// What of the client is the same in its next request.

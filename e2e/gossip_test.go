@@ -84,7 +84,7 @@ func TestCometWithAnotherKeyStaysOut(t *testing.T) {
 	others := newBystanders(t, comets)
 	stranger := cloud.New(t)
 	stranger.Seeds = []string{comets[0].Gossip}
-	s := stranger.Comet("stranger")
+	s := stranger.StartingComet("stranger")
 	b := c.Balancer("balancer")
 	b.Covers(comets...)
 	if n := s.Handshakes(); n != 0 {

@@ -3,13 +3,14 @@
 package e2e
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A comet that was sent SIGTERM answers no publish with success that the
@@ -18,7 +19,6 @@ func TestLeavingCometPromisesNothingItDoesNotKeep(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
-	c.Linked(comets...)
 	stays, leaves := comets[0], comets[1]
 
 	listener := wire.New(t, stays.URL())
@@ -26,47 +26,27 @@ func TestLeavingCometPromisesNothingItDoesNotKeep(t *testing.T) {
 	listener.MustSubscribe("/leave/x")
 	listener.Listen()
 
-	publisher := wire.New(t, leaves.URL())
-	publisher.MustHandshake()
-	var promised []string
-	warm := make(chan struct{})
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		tick := time.NewTicker(time.Millisecond)
-		defer tick.Stop()
-		for i := 0; ; i++ {
-			<-tick.C
-			data := fmt.Sprintf(`"n%d"`, i)
-			m, err := publisher.Publish("/leave/x", data)
-			if err != nil || !m.Successful {
-				return
-			}
-			if promised = append(promised, data); i == 100 {
-				close(warm)
-			}
+	reader := &delivery.Reader{Name: "the listener"}
+	reader.BeginSession()
+	read := 0
+	reader.Source = func() {
+		for _, m := range listener.Received()[read:] {
+			read++
+			reader.Hear(m.Data)
 		}
-	}()
-	select {
-	case <-warm:
-	case <-ended:
-		t.Fatalf("the publisher ended after %d messages", len(promised))
-	case <-time.After(proc.Patience):
-		t.Fatal("nothing was published")
 	}
+
+	w := wire.New(t, leaves.URL())
+	w.MustHandshake()
+	publisher := delivery.Start(t, delivery.Config{
+		Name: "leaving", Publish: delivery.Through(w, "/leave/x"), Pause: time.Millisecond, OnFailure: delivery.End,
+	})
+	testenv.Until(t, proc.Patience, "100 messages are confirmed", func() bool { return len(publisher.Series().Confirmed) >= 100 })
 	if status := leaves.Stop(proc.Patience); status != 0 {
 		t.Errorf("the leaving comet ended with %d", status)
 	}
-	<-ended
-	listener.Await(proc.Patience, "/leave/x", promised[len(promised)-1])
-	came := make(map[string]int)
-	for _, m := range listener.Received() {
-		came[string(m.Data)]++
+	publisher.Stop()
+	if err := reader.Await(t, publisher.Series()).ErrUnlessContinued(); err != nil {
+		t.Error(err)
 	}
-	for _, data := range promised {
-		if n := came[data]; n != 1 {
-			t.Errorf("%s came %d times", data, n)
-		}
-	}
-	t.Logf("%d messages were published until the comet left", len(promised))
 }

@@ -74,7 +74,6 @@ func TestCometsFileChangesUnderLoad(t *testing.T) {
 	for i := range 3 {
 		comets = append(comets, c.Comet(fmt.Sprintf("comet-%d", i+1), "--timeout", "2s"))
 	}
-	c.Linked(comets...)
 	one, two, three := comets[0], comets[1], comets[2]
 	file := filepath.Join(t.TempDir(), "comets")
 	write := func(lines ...string) {

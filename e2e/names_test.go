@@ -36,7 +36,6 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	// Addresses of one name have one port.
 	one, two := comet("comet-1", "127.0.70.1:"+port), comet("comet-2", "127.0.70.2:"+port)
 	three, four := comet("comet-3", "127.0.70.3:0"), comet("comet-4", "127.0.70.4:0")
-	c.Linked(one, two, three, four)
 
 	const name, srv, target, second = "comets.example.", "_cometd._tcp.example.", "three.example.", "two.example."
 	z.SetZone(t, address(name, one), service(srv, target, three), address(target, three))

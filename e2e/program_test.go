@@ -115,7 +115,7 @@ func TestSIGTERMLeavesInOrder(t *testing.T) {
 	if code := comets[0].Stop(proc.Patience); code != 0 {
 		t.Errorf("comet: exit status %d", code)
 	}
-	b.Ready()
+	b.LetsIn()
 	if code := b.Stop(proc.Patience); code != 0 {
 		t.Errorf("balancer: exit status %d", code)
 	}

@@ -76,7 +76,6 @@ func TestPublishThatWasReadIsNotSentAgain(t *testing.T) {
 		urls, counts = append(urls, url), append(counts, n)
 	}
 	b := c.StaticBalancer("balancer", urls)
-	b.Ready()
 	const n = 10
 	for i := range n {
 		w := wire.New(t, b.URL())

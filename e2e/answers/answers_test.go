@@ -28,6 +28,7 @@ type answer struct {
 	within  time.Duration
 	session fate
 	secure  bool     // by https and wss
+	moves   bool     // the sessions move to another comet
 	pages   bool     // in pages, too, which are dear
 	comet   []string // flags of a comet that the clients come to without a balancer
 }
@@ -52,8 +53,8 @@ var answers = []answer{
 	{name: "the comet is killed and another is there", why: "owner_down", cause: killed, within: 2 * time.Second, pages: true},
 	{name: "the comet is killed over TLS", why: "owner_down", cause: killed, within: 2 * time.Second, secure: true},
 	{name: "the comet is killed with requests under way", why: "comet_lost", cause: killedBusy, within: 2 * time.Second},
-	{name: "the comet leaves and another is there", cause: leaves, within: 2 * time.Second, session: kept, pages: true},
-	{name: "the balancer drains the comet", cause: drained, within: 2 * time.Second, session: kept},
+	{name: "the comet leaves and another is there", cause: leaves, within: 2 * time.Second, session: kept, moves: true, pages: true},
+	{name: "the balancer drains the comet", cause: drained, within: 2 * time.Second, session: kept, moves: true},
 
 	{name: "more handshakes than are admitted", why: "handshake_rate", cause: tooManyHandshakes, within: 15 * time.Second},
 	{name: "more handshakes than a network may send", cause: limited("handshake-rate-prefix: 1"), within: 8 * time.Second, session: either},
@@ -91,10 +92,17 @@ var pages = []kind{
 }
 
 func TestAnswers(t *testing.T) {
-	run(t, kinds, 4, func(*answer) bool { return true })
+	run(t, kinds, 4, func(a *answer) bool { return !a.moves })
+}
+
+func TestAnswersInMoves(t *testing.T) {
+	proc.NeedMachine(t)
+	run(t, kinds, 2, func(a *answer) bool { return a.moves })
 }
 
 func TestAnswersInPages(t *testing.T) {
+	proc.Repeats(t, "TestAnswers")
+	proc.NeedMachine(t)
 	if testenv.Race {
 		t.Skip("the browser is dear, and nothing else runs here than without the race detector")
 	}

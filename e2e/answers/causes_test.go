@@ -174,7 +174,7 @@ func freezeComet(s *scene) {
 func balancerFirst(s *scene) {
 	s.comet.Kill()
 	s.front.Kill()
-	s.front = s.cloud.StaticBalancer("balancer", []string{"http://" + s.comet.Listen}, s.flags...)
+	s.front = s.cloud.StartingStaticBalancer("balancer", []string{"http://" + s.comet.Listen}, s.flags...)
 	s.enter(starts)
 	s.lasts(moment)
 	s.comet = s.start("comet-1", "--listen", s.comet.Listen)

@@ -18,7 +18,6 @@ func TestFirstSubscriptionBound(t *testing.T) {
 	kinds, hosts := openHosts(t, kinds, tlstest.New(t))
 	s := &scene{T: t, kinds: kinds, hosts: hosts, cloud: cloud.New(t)}
 	comets := s.cloud.Comets(3)
-	s.cloud.Linked(comets...)
 	s.speak(comets[0])
 	s.open(nil)
 	s.front.Covers(comets...)

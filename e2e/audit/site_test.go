@@ -136,7 +136,7 @@ func (s *site) startComets() {
 			"--timeout", holdTime.String(), "--max-interval", maxInterval.String(),
 			"--rules-file", rulesFile, "--backend-url", backend.URL,
 			"--ws-enable-extension-permessage-deflate=false") // some faults wait for a certain reply
-		m.launch = func() *proc.Process { return s.Comet(m.name, flags...).Process }
+		m.launch = func() *proc.Process { return s.StartingComet(m.name, flags...).Process }
 		m.start()
 		s.comets = append(s.comets, m)
 	}
@@ -149,7 +149,7 @@ func (s *site) startBalancer() {
 		urls = append(urls, "http://"+s.link(b, m))
 	}
 	b.launch = func() *proc.Process {
-		return s.StaticBalancer(b.name, urls, "--listen", b.addr, "--origins", "*").Process
+		return s.StartingStaticBalancer(b.name, urls, "--listen", b.addr, "--origins", "*").Process
 	}
 	b.start()
 	s.balancer = b

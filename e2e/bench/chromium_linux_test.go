@@ -23,6 +23,7 @@ func TestFiguresOfChromium(t *testing.T) {
 	rounds, first, clients, settle := number(t, roundsVar, 0), 200, 1000, 8*time.Second
 	all := append(proxies(t, "."), proxy{column: ours.column})
 	if rounds == 0 {
+		proc.Repeats(t, "TestFiguresOverTLS")
 		rounds, first, clients, settle = 1, 2, 6, 0
 		all = all[:1]
 	}

@@ -100,7 +100,6 @@ func (l pushLoad) measure(t *testing.T, c pushColumn) map[string]float64 {
 	cfg.URL, cfg.PID, cfg.Subscribers = url, comet.PID(), c.subscribers
 	if !l.isIdle() {
 		balancer := cloud.New(t).StaticBalancer("balancer", []string{strings.TrimSuffix(url, cloud.Path)})
-		balancer.Ready()
 		t.Logf("the balancer's profile: http://%s/debug/pprof/profile", balancer.Admin)
 		cfg.URL, cfg.ProxyPID = balancer.URL(), balancer.PID()
 	}

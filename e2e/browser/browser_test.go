@@ -30,6 +30,9 @@ var steps = []string{"two comets", "chat", "telephone", "moved", "switch", "thir
 func TestPage(t *testing.T) {
 	for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
 		t.Run(transport, func(t *testing.T) {
+			if transport == peer.LongPolling {
+				proc.Repeats(t, "the page on a WebSocket")
+			}
 			var done []string
 			failed := ""
 			script := drive(t, transport, func(r report) {

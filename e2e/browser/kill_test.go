@@ -30,7 +30,6 @@ func TestKillUnderACrossOriginPageBound(t *testing.T) {
 			c := cloud.New(t)
 			flags := []string{"--origins", elsewhere}
 			comets := []*cloud.Comet{c.Comet("comet-1", flags...), c.Comet("comet-2", flags...)}
-			c.Linked(comets...)
 			front := c.Balancer("balancer", flags...)
 			front.Covers(comets...)
 

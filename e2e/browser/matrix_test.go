@@ -8,22 +8,29 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/matrix"
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 // elsewhere is the origin of pages that do not come from the comet's host.
 const elsewhere = "http://localhost:8000"
 
-// Clients in the tabs of a real browser: CometD's and Faye's over all the transports that they have there,
+// Clients in the tabs of a real browser: CometD's and Faye's over the transports that they have there,
 // from a page of the comet's origin and from another one.
 func TestMatrix(t *testing.T) {
 	runMatrix(t, []peer.Options{
 		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
 		{Project: peer.JavaScript(), Transport: peer.WebSocket},
-		{Project: peer.JavaScript(), Transport: peer.LongPolling},
 		{Project: peer.JavaScript(), Transport: peer.LongPolling, Page: elsewhere},
+		{Project: "faye", Transport: peer.CallbackPolling, Page: elsewhere},
+	})
+}
+
+func TestMatrixOfTheTransportsThatNodeHasToo(t *testing.T) {
+	proc.Repeats(t, "TestMatrix of the packages node and faye")
+	runMatrix(t, []peer.Options{
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
 		{Project: "faye", Transport: peer.WebSocket},
 		{Project: "faye", Transport: peer.LongPolling},
-		{Project: "faye", Transport: peer.CallbackPolling, Page: elsewhere},
 	})
 }
 

@@ -15,7 +15,6 @@ import (
 func TestPageWithoutDurableChannels(t *testing.T) {
 	c := cloud.New(t)
 	comets := c.Comets(2)
-	c.Linked(comets...)
 	front := c.Balancer("front", "--demo-page")
 	front.Covers(comets...)
 	script := peer.Browse(t, func(line string) { t.Log(line) }, "http://"+front.Listen, peer.WebSocket, os.Getenv(screenshots), "plain")

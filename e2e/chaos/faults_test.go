@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -15,6 +16,9 @@ func TestServers(t *testing.T) {
 	for _, b := range brands {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
+			if b.name == "CometD in Node" || b.name == "Halley" {
+				proc.Repeats(t, "the tests with CometD in Java and with Faye")
+			}
 			s := b.start(t, anywhere)
 			t.Run("nothing happens", func(t *testing.T) { nothing(t, b, s, s.url) })
 			t.Run("nothing happens behind a balancer", func(t *testing.T) {

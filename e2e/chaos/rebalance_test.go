@@ -4,18 +4,19 @@ package chaos
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/schedule"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
 // Two comets join two that have 300 clients. A rebalancing fills them with hardly more moves than it takes, and nobody
 // misses a message.
 func TestRebalanceMissesNothing(t *testing.T) {
 	t.Parallel()
-	const crowd = 300
+	const crowd, rate = 300, 8
 	c := cloud.New(t)
 	flags := []string{"--durable-channels", "/chaos/**", "--store", "nats://" + newStoreNode(t, c, "store").addr}
 	var comets []*cloud.Comet
@@ -23,16 +24,11 @@ func TestRebalanceMissesNothing(t *testing.T) {
 		for range 2 {
 			comets = append(comets, c.Comet(fmt.Sprint("comet-", len(comets)+1), flags...))
 		}
-		for _, m := range comets {
-			proc.Until(t, patience, m.Name+" has the store", func() error { return atLeast(1, int(m.Counter("halley_comet_store_up"))) })
-		}
 	}
 	addTwo()
 	b := c.Balancer("balancer", "--slow-start", "1s")
-	b.Takes("comet-1")
-	b.Takes("comet-2")
-	run := begin(t, b.URL(), "--resume", "--clients", fmt.Sprint(crowd), "--duration", "10m", "--rate", "8")
-	run.entered(t)
+	run := begin(t, b.URL(), "--resume", "--clients", fmt.Sprint(crowd), "--duration", "10m", "--rate", fmt.Sprint(rate))
+	messages := schedule.AwaitStart(t, run.Process, rooms, rate)
 	addTwo()
 	b.Takes("comet-3")
 	b.Takes("comet-4")
@@ -64,7 +60,7 @@ func TestRebalanceMissesNothing(t *testing.T) {
 	if n := moves(); n > 1.2*2*share {
 		t.Errorf("%v clients moved, and %d had to", n, 2*share)
 	}
-	run.Signal(syscall.SIGINT)
+	messages.End(t, wire.New(t, b.URL()))
 	r := run.report(t)
 	o := r.Total
 	t.Logf("%v moves; %d published; %+v", moves(), o.Published, o.Deliveries)

@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/schedule"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -50,9 +51,7 @@ type audited struct {
 func startAudit(t *testing.T, c *cloud.Cloud, store string, comets int) *audited {
 	a := &audited{t: t, cloud: c, flags: []string{"--durable-channels", "/chaos/**", "--store", store}}
 	for i := range comets {
-		m := c.Comet(fmt.Sprint("comet-", i+1), a.flags...)
-		proc.Until(t, patience, m.Name+" has the store", func() error { return atLeast(1, int(m.Counter("halley_comet_store_up"))) })
-		a.comets = append(a.comets, m)
+		a.comets = append(a.comets, c.Comet(fmt.Sprint("comet-", i+1), a.flags...))
 	}
 	a.startBalancer(testenv.Addr(t))
 	const rate = 40
@@ -124,8 +123,7 @@ func (a *audited) replace(old *cloud.Comet) {
 // finish ends the run, whose exit status is the audit's result.
 func (a *audited) finish() (caughtUp int64) {
 	a.t.Helper()
-	a.schedule.AwaitCaughtUp(a.t, a.front.URL())
-	a.run.Signal(syscall.SIGINT)
+	a.schedule.End(a.t, wire.New(a.t, a.front.URL()))
 	r := a.run.report(a.t)
 	o := r.Total
 	a.t.Logf("%d published, %d refused, %d unknown; %+v; %v", o.Published, o.Refused, o.Unknown, o.Deliveries, r.Refused)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/schedule"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -23,6 +23,8 @@ import (
 // its comet is drained, its comet is killed, the balancer is restarted. Each is served again by itself, and hears all the
 // others, wherever they are. `comet chaos` uses the same URL meanwhile, and finds what it is told to expect.
 func TestFaultsOverTLS(t *testing.T) {
+	proc.Repeats(t, "the rows of TestAnswers over TLS")
+	proc.NeedMachine(t)
 	if testenv.Race {
 		t.Skip("the browser is dear, and nothing else runs here than without the race detector")
 	}
@@ -88,8 +90,7 @@ func TestFaultsOverTLS(t *testing.T) {
 				t.Errorf("%v handshakes of TLS by %d clients", n, len(all))
 			}
 
-			messages.AwaitCaughtUp(t, front.URL())
-			audit.Signal(syscall.SIGINT)
+			messages.End(t, wire.New(t, front.URL()))
 			r := audit.report(t)
 			expect(t, r, "absent=0", "hit>0", "away=0", "doubled=0", "overtaken=0", "stray=0", "missed<25%")
 			for _, g := range r.Total.Groups {

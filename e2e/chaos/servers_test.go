@@ -101,9 +101,5 @@ func balance(t *testing.T, b brand, listen string, servers ...server) *cloud.Bal
 	for _, s := range servers {
 		urls = append(urls, s.url)
 	}
-	front := cloud.New(t).StaticBalancer("balancer", urls, "--path", b.path, "--listen", listen)
-	for _, u := range urls {
-		front.Takes(u)
-	}
-	return front
+	return cloud.New(t).StaticBalancer("balancer", urls, "--path", b.path, "--listen", listen)
 }

@@ -20,6 +20,7 @@ import (
 
 // Comets and balancers are replaced at the same time, as by a helm upgrade. The stage pods does the same on Kubernetes.
 func TestDeploymentLosesNothing(t *testing.T) {
+	proc.NeedMachine(t)
 	const stopDelay = 2 * time.Second
 	c := cloud.New(t)
 	c.APIToken = rand.Text() + rand.Text()

@@ -4,9 +4,8 @@ package deploy
 
 import (
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,6 +15,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/schedule"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
 // Three rolling restarts of everything change the keys as docs/reference/keys.md says, and no client misses a message.
@@ -50,15 +51,12 @@ func TestRollingRestartsChangeTheKeys(t *testing.T) {
 // startChaos returns when clients get durable messages through the Service. finish returns the report, and fails the
 // test if they have missed one.
 func (c *cluster) startChaos() (finish func() string) {
-	begun := filepath.Join(c.t.TempDir(), "begun")
-	p := c.start("chaos", proc.Program(c.t, "comet"), "chaos", c.url, "--resume", "--clients", "30", "--rate", "10", "--duration", "15m",
-		"--at", "1s", "touch "+begun)
-	proc.Until(c.t, proc.Patience, "chaos to publish", func() error {
-		_, err := os.Stat(begun)
-		return err
-	})
+	const rooms, rate = 10, 10
+	p := c.start("chaos", proc.Program(c.t, "comet"), "chaos", c.url, "--resume", "--clients", "30", "--duration", "15m",
+		"--rooms", strconv.Itoa(rooms), "--rate", strconv.Itoa(rate))
+	messages := schedule.AwaitStart(c.t, p, rooms, rate)
 	return func() string {
-		p.Signal(syscall.SIGINT)
+		messages.End(c.t, wire.NewWithDialer(c.t, c.url, c.dial)) // The Service exists only in the node's namespace.
 		if status := p.Wait(proc.Patience); status != 0 {
 			c.t.Errorf("chaos: status %d", status)
 		}

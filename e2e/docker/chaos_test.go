@@ -11,11 +11,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/schedule"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 )
 
@@ -42,8 +42,7 @@ func (p *project) checkChaos() {
 	messages := schedule.AwaitStart(p.t, run, rooms, rate)
 	awaitUndone(len(chaos.AllActions()))
 	p.allHealthy()
-	messages.AwaitCaughtUp(p.t, p.URL())
-	run.Signal(syscall.SIGINT)
+	messages.End(p.t, wire.New(p.t, p.URL()))
 	if status := run.Wait(time.Minute); status != 0 {
 		p.t.Fatalf("comet chaos ended with %d", status)
 	}

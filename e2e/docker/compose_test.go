@@ -27,6 +27,7 @@ func TestCompose(t *testing.T) {
 	p.env = append(p.env, "BUILDER="+builderImage)
 	p.up()
 	p.awaitHealth()
+	p.checkReadyLine()
 	keys := p.checkKeys()
 	checkImage(t, p.image)
 	p.checkPorts()
@@ -34,7 +35,11 @@ func TestCompose(t *testing.T) {
 
 	site.MainJob(t, p)
 	p.checkAdmin()
-	t.Run("page", p.checkPage)
+	t.Run("labels", p.checkLabels)
+	t.Run("page", func(t *testing.T) {
+		proc.Repeats(t, "TestPage of package browser")
+		p.checkPage(t)
+	})
 	t.Run("store", p.checkStore)
 	t.Run("names", p.checkNames)
 	p.checkChaos()

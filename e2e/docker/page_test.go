@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ import (
 // It returns that token.
 func (p *project) checkAdmin() string {
 	p.t.Helper()
-	command := findInFile(p.t, "../../docs/reference/compose.md", `(docker compose exec balancer /balancer page .*)`)
+	command := findInFile(p.t, "../../README.md", `(docker compose exec balancer /balancer page .*)`)
 	link := p.shell(strings.NewReplacer("docker compose", strings.Join(p.words, " "), " exec ", " exec -T ").Replace(command))
 	base, escaped, _ := strings.Cut(link, "/#token=")
 	token, err := url.QueryUnescape(escaped)
@@ -49,6 +50,43 @@ func (p *project) checkAdmin() string {
 		}
 	}
 	return token
+}
+
+// checkReadyLine asserts that the balancer tells the user where the page is, with the port that Docker has published.
+func (p *project) checkReadyLine() {
+	p.t.Helper()
+	want := "The cluster is ready. Open http://127.0.0.1:" + p.port + " in your browser."
+	proc.Until(p.t, proc.Patience, "the balancer says that the cluster is ready", func() error {
+		if logs, err := p.compose("logs", "--no-color", "balancer"); err != nil || !strings.Contains(logs, want) {
+			return fmt.Errorf("got %v and\n%s\nwant %q", err, logs, want)
+		}
+		return nil
+	})
+}
+
+// checkLabels asserts that the commands know a comet by the label that the page shows.
+func (p *project) checkLabels(t *testing.T) {
+	balancer := func(args ...string) string {
+		return docker(t, append([]string{"exec", p.containers("balancer")[0], "/balancer"}, args...)...)
+	}
+	id := p.containers("comet", "status=running")[0]
+	awaitState := func(want string) (label string) {
+		proc.Until(t, proc.Patience, id+" is "+want, func() error {
+			status := balancer("status")
+			row := regexp.MustCompile(`(?m)^(comet[-_]\d+) +` + want + ` .* ` + id + `$`).FindStringSubmatch(status)
+			if row == nil {
+				return fmt.Errorf("the status is\n%s", status)
+			}
+			label = row[1]
+			return nil
+		})
+		return label
+	}
+	label := awaitState("healthy")
+	balancer("drain", label)
+	awaitState("draining")
+	balancer("undrain", label)
+	awaitState("healthy")
 }
 
 // checkPage uses the page as a person does, in a browser: two tabs chat, thirty clients come, one comet is killed and

@@ -5,11 +5,11 @@ package foreign
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -19,55 +19,62 @@ import (
 // come back to it, since it was queued for it.
 type chatter struct {
 	*peer.Client
-	channel string
-	n       int
+	publisher *delivery.Publisher
+	reader    *delivery.Reader
 }
 
 // often is how often a chatter publishes, as a rule.
 const often = 50 * time.Millisecond
 
-// chat publishes now and then until stop.
-func (c *chatter) chat(stop <-chan struct{}, every time.Duration) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-stop:
-			return
-		case <-tick.C:
-		}
-		c.Publish(c.channel, fmt.Sprint(c.n), fmt.Sprint(c.n))
-		c.n++
-	}
+// startChatter has the i-th client publish. The publisher does not wait for replies, so the outcomes are the client's to tell.
+func startChatter(t *testing.T, c *peer.Client, i int, pause time.Duration) *chatter {
+	channel := fmt.Sprintf("/self/%d", i)
+	reader := c.Reader(channel)
+	reader.AllowAnyOrder() // CometD's servers deliver with the replies to both connects and publishes.
+	return &chatter{Client: c, reader: reader, publisher: delivery.Start(t, delivery.Config{
+		Name: channel, Pause: pause, Readers: []*delivery.Reader{reader},
+		Publish: func(m delivery.Message) error {
+			c.Publish(channel, m.String(), fmt.Sprint(m.N))
+			return nil
+		},
+	})}
 }
 
-// check waits until what its server took has come back, once. A publish without a session
+// check stops the chatter, and waits until what its server took has come back, once. A publish without a session
 // (402) was not taken; one that waits for a connection when the client moves is dropped by
 // the client itself, without a word; one that was taken while it moved, at a server that
 // it had left or where it had not subscribed yet, does not come back. Nothing else may go
 // wrong.
 func (c *chatter) check(t *testing.T) (refused, dropped, missed int) {
 	t.Helper()
-	c.Publish(c.channel, fmt.Sprint(c.n), fmt.Sprint(c.n))
-	c.Message(proc.Patience, 0, c.channel, fmt.Sprint(c.n))
-	for n := range c.n {
-		e, ok := c.Outcome(fmt.Sprint(n))
-		copies := c.Copies(c.channel, fmt.Sprint(n))
-		switch {
-		case !ok:
+	c.publisher.Stop()
+	sent := c.publisher.Series()
+	c.reader.Await(t, sent)
+	taken := delivery.Series{By: sent.By}
+	for _, n := range sent.Confirmed[:len(sent.Confirmed)-1] { // The last one has come, but its reply may still be on its way.
+		switch e, isTold := c.Outcome(fmt.Sprint(n)); {
+		case !isTold:
 			dropped++
-		case !e.OK:
+		case e.OK:
+			taken.Confirmed = append(taken.Confirmed, n)
+		default:
 			refused++
 			if !strings.HasPrefix(e.Error, "402:") {
 				t.Errorf("%s: publish %d: %s", c.Name, n, e.Error)
 			}
-		case copies == 0 && c.moved(e.At):
-			missed++
-		case copies != 1:
-			t.Errorf("%s: publish %d, which was taken at %d, came %d times", c.Name, n, e.At, copies)
 		}
 	}
-	return refused, dropped, missed
+	v := c.reader.Judge(taken)
+	if len(v.Duplicated) > 0 {
+		t.Error(v.Err())
+	}
+	// The verdict would excuse whatever is missed between two sessions, even if it was queued before the move.
+	for _, m := range v.Missed {
+		if e, _ := c.Outcome(fmt.Sprint(m.N)); !c.moved(e.At) {
+			t.Errorf("%s: publish %d, which was taken at %d, did not come", c.Name, m.N, e.At)
+		}
+	}
+	return refused, dropped, len(v.Missed)
 }
 
 // moved reports whether the client was between two servers when a publish was acknowledged, at a time in milliseconds. A move
@@ -92,7 +99,10 @@ func (c *chatter) moved(at int64) bool {
 
 // A fleet that knows nothing of it is restarted server by server, with its clients moved
 // by the balancer. No request fails, and nothing that was queued for a session is lost.
-func TestRollingRestart(t *testing.T) { each(t, rollingRestart) }
+func TestRollingRestart(t *testing.T) {
+	proc.Repeats(t, "the drain of TestFleet")
+	each(t, rollingRestart)
+}
 
 func rollingRestart(t *testing.T, kind string) {
 	t.Helper()
@@ -103,17 +113,13 @@ func rollingRestart(t *testing.T, kind string) {
 	}
 	c := cloud.New(t)
 	b := c.StaticBalancer("balancer", urls, "--drain-time", "20s")
-	b.Ready()
 	all := clients(t, b.URL(), "45", 6)
 	if kind == peer.JavaServer {
 		all = append(all, javaClients(t, b.URL(), len(all), 2)...)
 	}
-	stop := make(chan struct{})
-	var talking sync.WaitGroup
 	chatters := make([]*chatter, len(all))
 	for i, c := range all {
-		chatters[i] = &chatter{Client: c, channel: fmt.Sprintf("/self/%d", i)}
-		talking.Go(func() { chatters[i].chat(stop, often) })
+		chatters[i] = startChatter(t, c, i, often)
 	}
 	for i, s := range servers {
 		began := time.Now()
@@ -125,8 +131,6 @@ func rollingRestart(t *testing.T, kind string) {
 		drain(t, b, "undrain", s.URL)
 		b.Takes(s.URL)
 	}
-	close(stop)
-	talking.Wait()
 	moves := 0
 	for _, c := range chatters {
 		refused, dropped, missed := c.check(t)
@@ -136,7 +140,7 @@ func rollingRestart(t *testing.T, kind string) {
 			t.Errorf("%s: %d publishes were missed in %d moves", c.Name, missed, moved)
 		}
 		t.Logf("%s: %d publishes, of which %d were refused, %d dropped and %d missed while it moved; %d handshakes",
-			c.Name, c.n, refused, dropped, missed, c.Times("handshake"))
+			c.Name, c.publisher.Sent(), refused, dropped, missed, c.Times("handshake"))
 	}
 	if moves < len(all) {
 		t.Errorf("%d clients moved %d times", len(all), moves)

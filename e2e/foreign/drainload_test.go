@@ -64,7 +64,12 @@ func ask(b *cloud.Balancer, server *peer.Server, method, what string) (cometStat
 // comes for are asked at its end.
 func drained(t *testing.T, _ string, servers []*peer.Server) {
 	for i, keys := range []string{"client-id,cookie,ip", "ip"} {
-		t.Run(keys, func(t *testing.T) { drainOne(t, servers[:2], keys, fmt.Sprint(50+i)) })
+		t.Run(keys, func(t *testing.T) {
+			if i > 0 {
+				proc.Repeats(t, "the drain with the default keys")
+			}
+			drainOne(t, servers[:2], keys, fmt.Sprint(50+i))
+		})
 	}
 }
 
@@ -86,31 +91,23 @@ func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 		t.Fatal(err)
 	}
 	// Every other client publishes until all have moved; the polls of the rest are held.
-	const each = 10 * time.Millisecond
-	var refs []string
+	var chatters []*chatter
+	for i := 0; i < len(all); i += 2 {
+		chatters = append(chatters, startChatter(t, all[i], i, 10*time.Millisecond))
+	}
 	var forced, polls int
-	tick := time.NewTicker(each)
-	defer tick.Stop()
-	for deadline := time.After(proc.Patience); polls < made; {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%d of %d clients have moved", polls, made)
-		}
-		ref := fmt.Sprint("m", len(refs))
-		refs = append(refs, ref)
-		for i := 0; i < len(all); i += 2 {
-			all[i].Publish(fmt.Sprintf("/self/%d", i), fmt.Sprintf("%q", ref), ref)
-		}
-		if len(refs)%20 != 0 {
-			continue
-		}
+	proc.Until(t, proc.Patience, "all clients have moved", func() error {
 		s, err := ask(b, left, http.MethodGet, "")
-		if err != nil {
-			t.Fatal(err)
+		if err == nil && (s.Drain == nil || s.Drain.Polls < made) {
+			err = fmt.Errorf("the drain is at %+v, want %d polls", s.Drain, made)
 		}
-		if s.Drain != nil {
-			polls = s.Drain.Polls
+		return err
+	})
+	talkAgain(t, all) // so that each chatter's last message has a subscriber
+	for _, c := range chatters {
+		refused, dropped, missed := c.check(t)
+		if hasMoved := c.Times("handshake") > 1; refused > 0 || (!hasMoved && dropped+missed > 0) {
+			t.Errorf("%s has moved: %t; %d publishes were refused, %d dropped and %d missed", c.Name, hasMoved, refused, dropped, missed)
 		}
 	}
 	proc.Until(t, proc.Patience, "the server is drained", func() error {
@@ -126,37 +123,13 @@ func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 		return nil
 	})
 	talk(t, all, "after")
-	missed, moved := 0, 0
-	for i, c := range all {
+	moved := 0
+	for _, c := range all {
 		n := c.Times("handshake")
 		if n > 2 {
 			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
 		moved += n - 1
-		if i%2 != 0 {
-			continue
-		}
-		lost := 0
-		for _, ref := range refs {
-			// CometD's client drops a publish that waits for a connection while it moves,
-			// without a word.
-			if e, told := c.Outcome(ref); !told && n > 1 {
-				continue
-			} else if !e.OK {
-				t.Errorf("%s: publish %s: %s", c.Name, ref, e.Error)
-			}
-			switch copies := c.Copies(fmt.Sprintf("/self/%d", i), fmt.Sprintf("%q", ref)); copies {
-			case 0:
-				lost++
-			case 1:
-			default:
-				t.Errorf("%s got %s %d times", c.Name, ref, copies)
-			}
-		}
-		if n == 1 && lost > 0 {
-			t.Errorf("%s did not move and missed %d", c.Name, lost)
-		}
-		missed += lost
 	}
 	if moved != made || polls != made || forced != 0 {
 		t.Errorf("%d clients were there, %d have moved, the balancer says %d, %d of them forced", made, moved, polls, forced)
@@ -164,5 +137,4 @@ func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 	if n := other.Counters().Handshakes - there.Handshakes; n != made {
 		t.Errorf("%d handshakes at the other server, want %d", n, made)
 	}
-	t.Logf("%d clients moved; of %d messages each, one every %v, they missed %d in all", moved, len(refs), each, missed)
 }

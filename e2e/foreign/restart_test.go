@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -29,23 +28,19 @@ func restartsAndReloads(t *testing.T, kind string, servers []*peer.Server) {
 		"--stop-time", "3s", "--handover-socket", filepath.Join(t.TempDir(), "s"),
 	}
 	b := c.StaticBalancer("balancer", urls, flags...)
-	b.Ready()
 	all := clients(t, b.URL(), "47", 6)
 	if kind == peer.JavaServer {
 		all = append(all, javaClients(t, b.URL(), len(all), 2)...)
 	}
-	stop := make(chan struct{})
-	var talking sync.WaitGroup
 	chatters := make([]*chatter, len(all))
 	for i, c := range all {
-		chatters[i] = &chatter{Client: c, channel: fmt.Sprintf("/self/%d", i)}
 		every := often
 		if i%2 > 0 {
 			// Its poll is held still when the balancer lets go of it, and a server that takes no
 			// notice has something for it soon after.
 			every = 700*time.Millisecond + time.Duration(i)*20*time.Millisecond
 		}
-		talking.Go(func() { chatters[i].chat(stop, every) })
+		chatters[i] = startChatter(t, c, i, every)
 	}
 	// heard waits until each client hears itself again.
 	heard := func() {
@@ -88,16 +83,14 @@ func restartsAndReloads(t *testing.T, kind string, servers []*peer.Server) {
 		heard()
 	}
 	reload("max-body: 128KiB\nretry-max: 3s\n")
-	close(stop)
-	talking.Wait()
 	for i, c := range chatters {
 		if now := c.Advice(); now != advice[i] {
 			t.Errorf("%s: the advice in force was %s and is %s", c.Name, advice[i], now)
 		}
 		refused, dropped, missed := c.check(t)
 		if n := c.Times("handshake"); n != 1 || refused+dropped+missed > 0 {
-			t.Errorf("%s: of %d publishes %d were refused, %d dropped, %d missed; %d handshakes", c.Name, c.n, refused, dropped, missed, n)
+			t.Errorf("%s: of %d publishes %d were refused, %d dropped, %d missed; %d handshakes", c.Name, c.publisher.Sent(), refused, dropped, missed, n)
 		}
-		t.Logf("%s: %d publishes", c.Name, c.n)
+		t.Logf("%s: %d publishes", c.Name, c.publisher.Sent())
 	}
 }

@@ -138,6 +138,9 @@ func listenAt(t *testing.T, url, channel string) *wire.Client {
 func TestGeneratedMessagesStopNoLink(t *testing.T) {
 	for _, transports := range []string{"websocket,long-polling", "long-polling"} {
 		t.Run(transports, func(t *testing.T) {
+			if transports == "long-polling" {
+				proc.Repeats(t, "the test with a link on a WebSocket")
+			}
 			g, c := newGenerator(t), cloud.New(t)
 			j := peer.StartJava(t, "java", c.Secret, []string{"/g/**"}, nil)
 			m := c.Comet("comet-1", "--oort", j.URL, "--allowed-transports", transports)

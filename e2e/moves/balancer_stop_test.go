@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
@@ -27,7 +28,7 @@ type plainSocket struct {
 
 type plainMessage struct {
 	Channel, ClientID, Error string
-	Data                     said
+	Data                     delivery.Message
 }
 
 func (p *plainSocket) dial(b *cloud.Balancer) error {
@@ -101,6 +102,7 @@ func (p *plainSocket) follow(ctx context.Context, next *cloud.Balancer) error {
 
 // The balancer stops when the first sessions have moved, and the others are at any step of their moves.
 func TestBalancerStopsDuringMoves(t *testing.T) {
+	proc.NeedMachine(t)
 	s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
 	stuck := s.subscribePlainly()
 	var prompt []*plainSocket

@@ -5,14 +5,13 @@ package moves
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -20,25 +19,21 @@ import (
 // The balancer keeps a WebSocket open through a move only on real sockets. These clients have a request in transit at
 // every moment, so each move meets one.
 func TestRequestsInTransitDuringMoves(t *testing.T) {
+	proc.Repeats(t, "TestBusyClientsNoticeNoMove")
+	proc.NeedMachine(t)
 	const clients, drains = 6, 4
 	s := openScene(&scene{T: t, movesSessions: true}, 2, "--slow-start", "0s")
-	witness := s.listenInGo(client.WebSocket)
+	witnesses := []*delivery.Reader{s.listenInGo(client.WebSocket)}
 	ctx, stop := context.WithCancel(t.Context())
 	var busy sync.WaitGroup
-	accepted := make([][]int, clients)
+	var publishers []*client.Client
+	var traffic []*delivery.Publisher
 	for i := range clients {
 		publisher, subscriber := s.connectInGo(), s.connectInGo()
-		busy.Go(func() {
-			for n := 1; ctx.Err() == nil; n++ {
-				if publisher.Publish(t.Context(), news, bayeux.RawJSON(said{By: fmt.Sprint(i), N: n}.String())) == nil {
-					accepted[i] = append(accepted[i], n)
-				}
-				time.Sleep(time.Millisecond)
-			}
-			if n := publisher.Stats().Handshakes; n != 1 {
-				t.Errorf("a publisher has begun %d sessions", n)
-			}
-		})
+		publishers = append(publishers, publisher)
+		traffic = append(traffic, s.publishInGo(publisher, delivery.Config{
+			Name: fmt.Sprint("publisher ", i), Pause: time.Millisecond, Readers: witnesses, OnFailure: delivery.GoOn,
+		}))
 		busy.Go(func() { s.changeSubscriptions(ctx, subscriber) })
 	}
 	for i := range drains {
@@ -49,27 +44,13 @@ func TestRequestsInTransitDuringMoves(t *testing.T) {
 	}
 	stop()
 	busy.Wait()
-
-	for i, want := range accepted {
-		var got []int
-		proc.Until(t, proc.Patience, "the witness has the last message", func() error {
-			got = nil
-			for _, m := range witness.heard() {
-				if m.By == fmt.Sprint(i) {
-					got = append(got, m.N)
-				}
-			}
-			if !slices.Contains(got, want[len(want)-1]) {
-				return fmt.Errorf("it has %d of %d", len(got), len(want))
-			}
-			return nil
-		})
-		isStrictlyRising := slices.IsSorted(got) && len(slices.Compact(slices.Clone(got))) == len(got)
-		isMissed := func(n int) bool { _, found := slices.BinarySearch(got, n); return !found }
-		if !isStrictlyRising || slices.ContainsFunc(want, isMissed) {
-			t.Errorf("of the %d messages that publisher %d was told of, the witness got %d; in order and once: %t", len(want), i, len(got), isStrictlyRising)
+	for i, p := range traffic {
+		p.Stop()
+		if sessions, confirmed := publishers[i].Stats().Handshakes, len(p.Series().Confirmed); sessions != 1 || confirmed == 0 {
+			t.Errorf("a publisher has begun %d sessions and had %d messages confirmed, want 1 session and some messages", sessions, confirmed)
 		}
 	}
+	s.expectContinued(witnesses, traffic)
 }
 
 // changeSubscriptions subscribes and unsubscribes until ctx ends. A change that fails must cost the session, because

@@ -3,13 +3,11 @@
 package moves
 
 import (
-	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
-	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 )
 
@@ -53,40 +51,11 @@ func closed(c *peer.Client, mark int) string {
 	return ""
 }
 
-// said is a numbered message of one publisher.
-type said struct {
-	By  string `json:"by"`
-	N   int    `json:"n"`
-	Pad string `json:"pad,omitempty"`
-}
-
-func (m said) String() string {
-	b, _ := json.Marshal(m) // two strings and a number
-	return string(b)
-}
-
-// heard are the numbered messages that a client has got, in their order. None may have come twice, after a later one, or
-// on a channel that the client does not listen to. A client that has given its connection up by itself, on a busy machine,
-// still reads what is on it, beside what comes on the next: then the order is no matter.
-func heard(t *testing.T, c *peer.Client, channels ...string) (all []said) {
-	t.Helper()
-	last, gaveUp := map[string]int{}, false
-	for _, e := range c.All() {
-		gaveUp = gaveUp || (e.Event == "broken" && strings.Contains(e.Error, "Timeout"))
-		var m said
-		if e.Event != "message" || json.Unmarshal(e.Data, &m) != nil || m.By == "" {
-			continue
-		}
-		if !slices.Contains(channels, e.Channel) {
-			t.Errorf("%s got number %d of %s on %s, which is for another client", c.Name, m.N, m.By, e.Channel)
-		}
-		if before := last[e.Channel+m.By]; m.N <= before && !gaveUp {
-			t.Errorf("%s got number %d of %s on %s after %d", c.Name, m.N, m.By, e.Channel, before)
-		}
-		last[e.Channel+m.By] = m.N
-		all = append(all, m)
-	}
-	return all
+// reader records what a client gets on these channels, and tells its story if that is wrong.
+func reader(c *peer.Client, channels ...string) *delivery.Reader {
+	r, began := c.Reader(channels...), time.Now()
+	r.Story = func() string { return story(c, 0, began) }
+	return r
 }
 
 // still is the error of a client that waits: it tells its story once that is read.

@@ -179,8 +179,8 @@ const quiet = 10 * time.Second
 func outlivesServer(t *testing.T, h hosts) {
 	t.Helper()
 	first, addr := peer.StartServer(t, peer.JavaServer, "first", "127.0.0.1:0"), testenv.Addr(t)
-	front := cloud.New(t).StaticBalancer("balancer", []string{first.URL, "http://" + addr})
-	front.Ready()
+	front := cloud.New(t).StartingStaticBalancer("balancer", []string{first.URL, "http://" + addr})
+	front.LetsIn()
 	all := h.enter(t, front.URL())
 	rest := func() {
 		select {
@@ -219,7 +219,6 @@ func startServers(t *testing.T) []string {
 func findsServer(t *testing.T, h hosts, urls []string, flags ...string) {
 	t.Helper()
 	front := cloud.New(t).StaticBalancer("balancer", urls, flags...)
-	front.Ready()
 	for _, url := range urls {
 		front.Takes(url)
 	}

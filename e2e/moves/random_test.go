@@ -14,9 +14,11 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var seed = flag.Uint64("seed", 1, "of the moments at which comets are killed; 0 takes a random one")
@@ -89,7 +91,6 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		s.comets, s.gates = append(s.comets, nil), append(s.gates, nil)
 		s.start(i)
 	}
-	s.cloud.Linked(s.comets...)
 	s.front = s.cloud.Balancer("balancer", "--access-log", "stdout")
 	s.covered()
 	s.door = cut.New(t, s.front.Listen)
@@ -109,7 +110,6 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		for _, i := range dead {
 			s.start(i)
 		}
-		s.cloud.Linked(s.comets...)
 		s.covered()
 		w := wire.New(t, s.comets[0].URL())
 		w.MustHandshake()
@@ -127,12 +127,11 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	}
 	for i, c := range s.all {
 		// A client that came during the last blow may have subscribed only a moment ago.
-		proc.Until(t, proc.Patience, c.Name+" gets a numbered message", func() error {
-			if len(heard(t, c, news, own(i))) == 0 {
-				return errors.New("none yet")
-			}
-			return nil
-		})
+		r := reader(c, news, own(i))
+		testenv.Until(t, proc.Patience, c.Name+" gets a numbered message", func() bool { return r.Count() > 0 })
+		if err := r.Judge().Err(); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
@@ -144,7 +143,7 @@ func (s *storm) start(i int) {
 	s.Helper()
 	s.began++
 	s.gates[i] = cut.New(s.T, "127.0.0.1:0")
-	s.comets[i] = s.cloud.Comet(fmt.Sprint("comet-", s.began), "--url", "http://"+s.gates[i].Addr()+cloud.Path)
+	s.comets[i] = s.cloud.StartingComet(fmt.Sprint("comet-", s.began), "--url", "http://"+s.gates[i].Addr()+cloud.Path)
 	s.gates[i].Retarget(s.comets[i].Listen)
 	s.comets[i].Ready()
 	s.speak(s.comets[i], 200*time.Millisecond, pad)
@@ -220,7 +219,7 @@ func (s *storm) talk(stop <-chan struct{}) {
 			}
 			text := strings.Repeat("y", long)
 			for i, c := range talkers {
-				c.Publish(own(i), said{c.Name, n, text}.String(), fmt.Sprint(n))
+				c.Publish(own(i), delivery.Message{By: c.Name, N: n, Pad: text}.String(), fmt.Sprint(n))
 			}
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
@@ -34,6 +35,7 @@ func (f step) Do(ctx context.Context, begun func(string)) error {
 // All comets are restarted, one after the other, under load: no socket is closed for it, and what a comet had for its
 // clients when it was told to leave has come.
 func TestRollingRestart(t *testing.T) {
+	proc.Repeats(t, "TestEveryRequestIsAnswered and TestDrainingCometLosesOnlyTheMove")
 	const burst = 300
 	s := open(t, 3)
 	f := step{make(chan struct{}), make(chan struct{})}
@@ -47,13 +49,17 @@ func TestRollingRestart(t *testing.T) {
 	before, began := marks(all), time.Now()
 	quiet := talk(all)
 	defer quiet()
+	var bursts []delivery.Series
 	for i, m := range s.comets {
 		w := wire.New(t, m.URL())
 		w.MustHandshake()
 		var messages []string
+		sent := delivery.Series{By: m.Name}
 		for n := 1; n <= burst; n++ {
-			messages = append(messages, fmt.Sprintf(`{"channel":%q,"id":"b%d","clientId":%q,"data":%s}`, news, n, w.ClientID, said{By: m.Name, N: n}))
+			messages = append(messages, fmt.Sprintf(`{"channel":%q,"id":"b%d","clientId":%q,"data":%s}`, news, n, w.ClientID, delivery.Message{By: m.Name, N: n}))
+			sent.Confirmed = append(sent.Confirmed, n)
 		}
+		bursts = append(bursts, sent)
 		if _, err := w.Post(t.Context(), "["+strings.Join(messages, ",")+"]"); err != nil {
 			t.Fatal(err)
 		}
@@ -86,15 +92,10 @@ func TestRollingRestart(t *testing.T) {
 			}
 			return nil
 		})
-		got := map[string]int{}
-		for _, m := range heard(t, c, news) {
-			got[m.By]++
-		}
-		for _, m := range s.comets {
-			if n := got[m.Name]; n != burst {
-				t.Errorf("%s got %d of %d messages that %s had taken before it was told to leave:%s",
-					c.Name, n, burst, m.Name, story(c, before[c], began))
-			}
+		v := reader(c, news).Judge(bursts...)
+		if lacking := len(v.Missed) + len(v.Awaited); lacking > 0 || v.Err() != nil {
+			t.Errorf("%s lacks %d messages that a comet had taken before it was told to leave; other faults: %v%s",
+				c.Name, lacking, v.Err(), story(c, before[c], began))
 		}
 		if how := closed(c, before[c]); how != "" {
 			t.Errorf("the socket of %s was closed (%s):%s", c.Name, how, story(c, before[c], began))

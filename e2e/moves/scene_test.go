@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
@@ -50,6 +51,11 @@ func openScene(s *scene, n int, flags ...string) *scene {
 	s.front = s.cloud.Balancer("balancer", append([]string{"--access-log", "stdout"}, flags...)...)
 	s.covered()
 	s.door = cut.New(t, s.front.Listen)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the programs have logged:\n%s", s.troubles())
+		}
+	})
 	return s
 }
 
@@ -59,7 +65,6 @@ func (s *scene) add(n int) {
 	for range n {
 		s.comets = append(s.comets, s.startComet(fmt.Sprint("comet-", len(s.comets)+1)))
 	}
-	s.cloud.Linked(s.living()...)
 }
 
 func (s *scene) startComet(name string, flags ...string) *cloud.Comet {
@@ -80,7 +85,6 @@ func (s *scene) again(numbers ...int) {
 	for _, i := range numbers {
 		s.comets[i] = s.startComet(s.comets[i].Name, "--listen", s.comets[i].Listen)
 	}
-	s.cloud.Linked(s.living()...)
 	s.covered()
 }
 
@@ -124,20 +128,8 @@ func (s *scene) speak(at *cloud.Comet, every time.Duration, pad int) {
 	s.Helper()
 	w := wire.New(s.T, at.URL())
 	w.MustHandshake()
-	text := strings.Repeat("x", pad)
-	s.others.Go(func() {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for n := 1; ; n++ {
-			if reply, err := w.Publish(news, said{w.ClientID, n, text}.String()); err != nil || !reply.Successful {
-				return
-			}
-			select {
-			case <-tick.C:
-			case <-s.Context().Done():
-				return
-			}
-		}
+	delivery.Start(s.T, delivery.Config{
+		Name: w.ClientID, Publish: delivery.Through(w, news), Pause: every, Pad: strings.Repeat("x", pad), OnFailure: delivery.End,
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 // A client has lost what was written to its first WebSocket. Its second one reaches the old comet only after the release,
 // and follows the session from there. The session must not continue without the lost message.
 func TestSecondWebSocketMissesNothingSilently(t *testing.T) {
+	proc.NeedMachine(t)
 	s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
 	url := "http://" + s.front.Listen + "/cometd"
 	first := wire.MustOpen(t, url, "")

@@ -3,79 +3,68 @@
 package moves
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
-
-// listener is a client of any library, as far as the rule of moves is concerned.
-type listener struct {
-	name       string
-	heard      func() []said
-	progress   func() int // about the length of heard, and cheap
-	handshakes func() int
-	story      func() string
-}
 
 // Unchanged clients of each library keep their sessions through a rolling restart, a drain and a rebalancing. Each gets
 // every message once and in order, while all comets publish.
 //
 // A session continues only if its client comes back within seconds, which one that is far behind in reading cannot. So the
-// speakers slow down for such a client, and sessions are moved only when all clients have caught up.
+// publishers slow down for such a client, and sessions are moved only when all clients have caught up.
 func TestSessionsContinue(t *testing.T) {
+	proc.NeedMachine(t)
 	s := openScene(&scene{T: t, movesSessions: true}, 3, "--slow-start", "0s")
 	listeners := s.listenWithEveryClient()
-	everybody := &audience{listeners: listeners}
-	speakers := make([]*speaker, len(s.comets))
-	var spoken []*speaker
-	speak := func(i int) {
-		speakers[i] = s.startSpeaker(s.comets[i], everybody)
-		spoken = append(spoken, speakers[i])
+	publishers := make([]*delivery.Publisher, len(s.comets))
+	var started []*delivery.Publisher
+	publishAt := func(i int) {
+		w := wire.New(t, s.comets[i].URL())
+		w.MustHandshake()
+		publishers[i] = delivery.Start(t, delivery.Config{
+			Name: s.comets[i].Name + " " + w.ClientID, Publish: delivery.Through(w, news), Pause: 10 * time.Millisecond, Readers: listeners,
+		})
+		started = append(started, publishers[i])
 	}
 	catchUp := func(after string) {
 		t.Helper()
-		var broken error
-		for _, l := range listeners {
-			broken = errors.Join(broken, l.check(t, after, spoken))
-		}
-		if broken != nil {
-			t.Fatalf("after %s, the programs have logged:\n%s%v", after, s.troubles(), broken)
-		}
+		t.Log("catching up after", after)
+		s.expectContinued(listeners, started)
 	}
 	// The comets publish only during each step, so that it ends with a known set of messages.
 	during := func(step string, do func()) {
 		t.Helper()
 		for i := range s.comets {
-			speak(i)
+			publishAt(i)
 		}
-		catchUp("the speakers' start")
+		catchUp("the publishers' start")
 		do()
-		for _, p := range speakers {
-			p.stop()
+		for _, p := range publishers {
+			p.Stop()
 		}
 		catchUp(step)
 	}
 
 	during("a rolling restart", func() {
 		for i, m := range s.comets {
-			speakers[i].stop() // a session without a balancer does not move
+			publishers[i].Stop() // a session without a balancer does not move
 			if status := m.Stop(proc.Patience); status != 0 {
 				t.Errorf("%s ended with status %d", m.Name, status)
 			}
 			s.again(i)
-			speak(i)
+			publishAt(i)
 			catchUp("the restart of " + m.Name)
 		}
 	})
@@ -95,6 +84,23 @@ func TestSessionsContinue(t *testing.T) {
 	during("a rebalancing", func() { s.runCommand("rebalance", "--wait") })
 	if n := s.comets[2].Counter("halley_comet_moves_total", `direction="out"`, `result="continued"`); int(n) < len(listeners)/3 {
 		t.Errorf("the rebalancing has moved only %v of %d sessions", n, len(listeners))
+	}
+}
+
+// expectContinued waits until the readers have all that is confirmed by now. It ends the test unless each has got that
+// once and in order, in one session.
+func (s *scene) expectContinued(readers []*delivery.Reader, publishers []*delivery.Publisher) {
+	s.Helper()
+	var confirmed []delivery.Series
+	for _, p := range publishers {
+		confirmed = append(confirmed, p.Series())
+	}
+	var broken error
+	for _, r := range readers {
+		broken = errors.Join(broken, r.Await(s.T, confirmed...).ErrUnlessContinued())
+	}
+	if broken != nil {
+		s.Fatal(broken)
 	}
 }
 
@@ -125,7 +131,7 @@ func (s *scene) runCommand(args ...string) string {
 }
 
 // listenWithEveryClient subscribes a client of each library to the news, on each of its transports.
-func (s *scene) listenWithEveryClient() (all []listener) {
+func (s *scene) listenWithEveryClient() (all []*delivery.Reader) {
 	s.Helper()
 	var clients []*peer.Client
 	add := func(h *peer.Host, o peer.Options, transports ...string) {
@@ -151,80 +157,30 @@ func (s *scene) listenWithEveryClient() (all []listener) {
 	for _, c := range clients {
 		c.Connected(proc.Patience, 0)
 		c.Subscribed(proc.Patience, 0, news)
-		began := time.Now()
-		all = append(all, listener{
-			name: c.Name, heard: func() []said { return heard(s.T, c, news) }, handshakes: func() int { return c.Times("handshake") },
-			story: func() string { return story(c, 0, began) }, progress: c.Mark,
-		})
+		all = append(all, reader(c, news))
 	}
 	return append(all, s.listenInGo(client.WebSocket), s.listenInGo(client.LongPolling))
 }
 
-func (s *scene) listenInGo(transport client.Transport) listener {
+// listenInGo subscribes a Go client to the news.
+func (s *scene) listenInGo(transport client.Transport) *delivery.Reader {
 	s.Helper()
-	var mu sync.Mutex
-	var got []said
+	r := &delivery.Reader{Name: fmt.Sprint("the Go client on ", transport)}
 	cfg := client.DefaultConfig(s.front.URL())
 	cfg.Transports = []client.Transport{transport}
-	cfg.OnMessage = func(m *bayeux.Message) {
-		var one said
-		if json.Unmarshal([]byte(m.Data), &one) == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			got = append(got, one)
-		}
-	}
+	cfg.OnHandshake = func(client.Reply) { r.BeginSession() }
+	cfg.OnMessage = func(m *bayeux.Message) { r.Hear([]byte(m.Data)) }
 	c, err := client.New(cfg)
 	if err != nil {
 		s.Fatal(err)
 	}
 	s.others.Go(func() { _ = c.Run(s.Context()) }) // an early end shows as missed messages
 	proc.Until(s.T, proc.Patience, "the Go client has subscribed", func() error { return c.Subscribe(s.Context(), news) })
-	return listener{
-		name: fmt.Sprint("the Go client on ", transport),
-		heard: func() []said {
-			mu.Lock()
-			defer mu.Unlock()
-			return slices.Clone(got)
-		},
-		progress: func() int {
-			mu.Lock()
-			defer mu.Unlock()
-			return len(got)
-		},
-		handshakes: func() int { return int(c.Stats().Handshakes) },
-		story:      func() string { return "" },
-	}
+	return r
 }
 
-// check waits until the listener has all that has been published by now. It returns how the rule was broken, if it was.
-func (l listener) check(t *testing.T, after string, speakers []*speaker) error {
-	t.Helper()
-	want := map[string]int{}
-	for _, p := range speakers {
-		want[p.name] = int(p.last.Load())
-	}
-	var broken error
-	proc.Until(t, proc.Patience, l.name+" has heard everything after "+after, func() error {
-		last := map[string]int{}
-		for _, m := range l.heard() {
-			if m.N != last[m.By]+1 && broken == nil {
-				broken = fmt.Errorf("it got number %d of %s after %d", m.N, m.By, last[m.By])
-			}
-			last[m.By] = m.N
-		}
-		if n := l.handshakes(); n != 1 {
-			broken = fmt.Errorf("it has handshaken %d times", n)
-		}
-		for name, n := range want {
-			if last[name] < n && broken == nil {
-				return fmt.Errorf("it has %d of %d from %s%s", last[name], n, name, l.story())
-			}
-		}
-		return nil
-	})
-	if broken != nil {
-		return fmt.Errorf("%s: %w%s", l.name, broken, l.story())
-	}
-	return nil
+// publishInGo has a client publish numbered news.
+func (s *scene) publishInGo(c *client.Client, cfg delivery.Config) *delivery.Publisher {
+	cfg.Publish = func(m delivery.Message) error { return c.Publish(s.Context(), news, bayeux.RawJSON(m.String())) }
+	return delivery.Start(s.T, cfg)
 }

@@ -21,20 +21,13 @@ func failover(t *testing.T, o peer.Options, net string) (took time.Duration, cli
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
 	b.Covers(comets...)
-	client = start(t, b.URL(), net, "/ticks", []peer.Options{o})[0]
+	client = start(t, b.URL(), net, ticks, []peer.Options{o})[0]
 	dead := owner(t, comets, client)
 	alive := comets[0]
 	if alive == dead {
 		alive = comets[1]
 	}
-	stop := publisher(t, alive, "/ticks")
-	first := client.Mark()
-	proc.Until(t, proc.Patience, "messages flow", func() error {
-		if client.Mark() < first+20 {
-			return errNone
-		}
-		return nil
-	})
+	ticker := startTicker(t, alive, client)
 
 	mark = client.Mark()
 	killed := time.Now()
@@ -51,7 +44,7 @@ func failover(t *testing.T, o peer.Options, net string) (took time.Duration, cli
 		}
 		return errNone
 	})
-	stop()
+	ticker.Stop()
 	copies(t, client)
 	took = time.UnixMilli(back).Sub(killed)
 	t.Logf("%s: first message %v after the kill", client.Name, took.Round(time.Millisecond))

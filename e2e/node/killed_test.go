@@ -27,11 +27,8 @@ func TestKilledBalancer(t *testing.T) {
 	for _, m := range comets {
 		lost += m.Unknown()
 	}
-	all := start(t, "http://"+front.Addr()+cloud.Path, "72", "/ticks", clients())
-	stop := publisher(t, comets[0], "/ticks")
-	for _, p := range all {
-		p.Message(proc.Patience, 0, "/ticks", "20")
-	}
+	all := start(t, "http://"+front.Addr()+cloud.Path, "72", ticks, clients())
+	ticker := startTicker(t, comets[0], all...)
 
 	marks := map[*peer.Client]int{}
 	for _, p := range all {
@@ -54,9 +51,8 @@ func TestKilledBalancer(t *testing.T) {
 			return nil
 		})
 	}
-	last := stop() - 1
+	ticker.finish()
 	for i, p := range all {
-		p.Message(proc.Patience, marks[p], "/ticks", fmt.Sprint(last))
 		copies(t, p)
 		first := p.Handshaken(proc.Patience, 0).ClientID
 		for _, e := range p.All() {

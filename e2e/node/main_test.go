@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
@@ -128,31 +129,40 @@ func awaitSubscribedAt(t *testing.T, c *peer.Client, channel string, comets ...*
 	})
 }
 
-// publisher publishes numbered messages at a comet, one every few milliseconds,
-// until stop is called, which returns their count.
-func publisher(t *testing.T, at *cloud.Comet, channel string) (stop func() int) {
+// ticks is the channel of a ticker.
+const ticks = "/ticks"
+
+// ticker publishes numbered messages to clients, one every few milliseconds.
+type ticker struct {
+	*delivery.Publisher
+	t       *testing.T
+	readers []*delivery.Reader
+}
+
+// startTicker publishes at a comet, and returns when the clients are getting its messages.
+func startTicker(t *testing.T, at *cloud.Comet, to ...*peer.Client) *ticker {
 	t.Helper()
 	w := wire.New(t, at.URL())
 	w.MustHandshake()
-	quit, done := make(chan struct{}), make(chan int)
-	go func() {
-		n := 0
-		tick := time.NewTicker(5 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-quit:
-				done <- n
-				return
-			case <-tick.C:
-			}
-			if _, err := w.Publish(channel, fmt.Sprint(n)); err != nil {
-				t.Errorf("publish %d: %v", n, err)
-			}
-			n++
-		}
-	}()
-	return func() int { close(quit); return <-done }
+	k := &ticker{t: t}
+	for _, c := range to {
+		k.readers = append(k.readers, c.Reader(ticks))
+	}
+	k.Publisher = delivery.Start(t, delivery.Config{Name: "ticker", Publish: delivery.Through(w, ticks), Pause: 5 * time.Millisecond, Readers: k.readers})
+	for _, r := range k.readers {
+		testenv.Until(t, proc.Patience, r.Name+" gets messages", func() bool { return r.Count() >= 20 })
+	}
+	return k
+}
+
+// finish stops the ticker, waits until each client has its last message, and returns the verdicts on the clients.
+func (k *ticker) finish() (verdicts []delivery.Verdict) {
+	k.t.Helper()
+	k.Stop()
+	for _, r := range k.readers {
+		verdicts = append(verdicts, r.Await(k.t, k.Series()))
+	}
+	return verdicts
 }
 
 // copies fails when a client has had any message twice.

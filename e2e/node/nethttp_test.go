@@ -74,7 +74,6 @@ func TestCloudInNetHTTP(t *testing.T) {
 	awaitForwarding(t, firstRoom, room)
 	awaitForwarding(t, room, firstRoom)
 	balancer := cloud.New(t).StaticBalancer("balancer", []string{"http://" + addrs[0], "http://" + addrs[1]})
-	balancer.Ready()
 
 	clients := start(t, balancer.URL(), "78", "/room", slices.Concat(kinds(), kinds()))
 	for i, addr := range addrs {

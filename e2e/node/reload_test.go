@@ -21,11 +21,8 @@ func TestSettingsChangeUnderClients(t *testing.T) {
 	}
 	b := c.Balancer("balancer", "--config", c.File(file, settings("60s", "")))
 	b.Covers(comets...)
-	all := start(t, b.URL(), "73", "/ticks", clients())
-	stop := publisher(t, comets[0], "/ticks")
-	for _, p := range all {
-		p.Message(proc.Patience, 0, "/ticks", "10")
-	}
+	all := start(t, b.URL(), "73", ticks, clients())
+	ticker := startTicker(t, comets[0], all...)
 	for i, change := range []struct{ text, result string }{
 		{settings("30s", "max-body: 64KiB"), "applied"},
 		{settings("20s", "place: nowhere"), "failed"},
@@ -41,20 +38,10 @@ func TestSettingsChangeUnderClients(t *testing.T) {
 			return nil
 		})
 	}
-	last := stop() - 1
+	verdicts := ticker.finish()
 	for i, p := range all {
-		p.Message(proc.Patience, 0, "/ticks", fmt.Sprint(last))
-		copies(t, p)
-		heard := map[string]bool{}
-		for _, e := range p.All() {
-			if e.Event == "message" {
-				heard[string(e.Data)] = true
-			}
-		}
-		for n := range last + 1 {
-			if !heard[fmt.Sprint(n)] {
-				t.Errorf("%s missed %d", p.Name, n)
-			}
+		if err := verdicts[i].ErrUnlessContinued(); err != nil {
+			t.Error(err)
 		}
 		if h, broken := p.Times("handshake"), p.Times("broken"); h != 1 || broken != 0 {
 			t.Errorf("%s made %d handshakes, %d connects failed: %s", p.Name, h, broken, events(p, 0))

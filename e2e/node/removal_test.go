@@ -36,7 +36,6 @@ func TestRemovedClientsKeepTheirOtherRooms(t *testing.T) {
   - {channel: /rooms/*, allow: [publish], who: authenticated, limit: {messages: 1, per: 1h}}
   - {channel: /**, allow: [subscribe, publish], who: anonymous}`)}
 	home, other := c.Comet("home", args...), c.Comet("other", args...)
-	c.Linked(home, other)
 	w := wire.New(t, home.URL())
 	publish := func(room, data string) {
 		w.MustHandshake() // it never connects, so a session would expire while the clients start

@@ -3,7 +3,6 @@
 package node
 
 import (
-	"fmt"
 	"slices"
 	"syscall"
 	"testing"
@@ -30,7 +29,7 @@ func standstill(t *testing.T) (slowest time.Duration) {
 	for i, local := range spread(t, b.URL(), "66", len(options)) {
 		options[i].Local = local
 	}
-	all := start(t, b.URL(), "66", "/ticks", options)
+	all := start(t, b.URL(), "66", ticks, options)
 	still := owner(t, comets, all[0])
 	alive := comets[0]
 	if alive == still {
@@ -42,26 +41,24 @@ func standstill(t *testing.T) (slowest time.Duration) {
 			theirs = append(theirs, p)
 		}
 	}
-	stop := publisher(t, alive, "/ticks")
+	ticker := startTicker(t, alive, all...)
 	marks := map[*peer.Client]int{}
 	for _, p := range all {
-		p.Message(proc.Patience, 0, "/ticks", "1")
 		marks[p] = p.Mark()
 	}
 
 	frozen := time.Now()
 	still.Freeze()
 	for _, p := range theirs {
-		back := time.UnixMilli(p.Subscribed(proc.Patience, marks[p], "/ticks").At).Sub(frozen)
+		back := time.UnixMilli(p.Subscribed(proc.Patience, marks[p], ticks).At).Sub(frozen)
 		t.Logf("%s: subscribed elsewhere after %v", p.Name, back.Round(time.Millisecond))
 		slowest = max(slowest, back)
 	}
 	still.Signal(syscall.SIGCONT)
 	b.Takes(still.Name)
 	c.Linked(comets...)
-	last := stop() - 1
+	ticker.finish()
 	for _, p := range all {
-		p.Message(proc.Patience, 0, "/ticks", fmt.Sprint(last))
 		once(t, p)
 		n, want := p.Times("handshake"), 1
 		if slices.Contains(theirs, p) {

@@ -28,7 +28,8 @@ func TestFromHAProxy(t *testing.T) {
 	certificates := p.writeCertificates(authority)
 	p.moved["10.0.0.5:443"] = testenv.Addr(t) // the certificate is for this host
 	c := cloud.New(t)
-	c.Linked(c.Comet("a", "--listen", p.here("10.0.0.1:8080")), c.Comet("b", "--listen", p.here("10.0.0.2:8080")))
+	c.Comet("a", "--listen", p.here("10.0.0.1:8080"))
+	c.Comet("b", "--listen", p.here("10.0.0.2:8080"))
 
 	for _, of := range []struct{ heading, need, command string }{
 		{"### HAProxy", "haproxy", "%s -db -f haproxy.cfg"},

@@ -28,7 +28,10 @@ type loginSite struct {
 	origin  string
 }
 
-func TestGuidesKeepLogins(t *testing.T) { followGuides(t, "8") }
+func TestGuidesKeepLogins(t *testing.T) {
+	proc.Repeats(t, "TestFromHAProxy and TestFromCometD, with the logins of package webapp")
+	followGuides(t, "8")
+}
 
 func followGuides(t *testing.T, generations ...string) {
 	testenv.Need(t, "haproxy")

@@ -17,6 +17,21 @@ import (
 // fewerClients leaves the CPUs to the tests that run at the same time.
 const fewerClients = " --clients 12 --rate 10"
 
+// The first screen's command balances existing servers as it stands.
+func TestReadmeBalancesExistingServers(t *testing.T) {
+	t.Parallel()
+	p := open(t, "../README.md", "84")
+	startTwoServers(t, p)
+	command := strings.Replace(commands(p.blocks("# Halley")[1])[0], "go run ./cmd/balancer", "balancer", 1)
+	p.run(command + " --listen 127.0.0.1:8090")
+	proc.Until(t, proc.Patience, "a client gets a session", func() error {
+		if output, status := p.runToEnd("comet health http://127.0.0.1:8090/cometd"); status != 0 {
+			return fmt.Errorf("got status %d: %s", status, output)
+		}
+		return nil
+	})
+}
+
 func TestReadmeFailoverWorksTwice(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "curl")
@@ -30,7 +45,7 @@ func TestReadmeFailoverWorksTwice(t *testing.T) {
 }
 
 func TestReadmeDrainMovesClients(t *testing.T) {
-	t.Parallel()
+	proc.NeedMachine(t)
 	a := &application{page: open(t, "../README.md", "83")}
 	blocks := a.blocks("## Drain a server")
 	a.doBlocks(blocks[:1])
@@ -42,7 +57,7 @@ func TestReadmeDrainMovesClients(t *testing.T) {
 
 // The commands of docs/try.md work in the order in which they are shown.
 func TestTryHalley(t *testing.T) {
-	t.Parallel()
+	proc.NeedMachine(t)
 	a := &application{page: open(t, "try.md", "0")}
 	demo := a.blocks("## Start the demo")
 	a.startDemo(demo[0])

@@ -86,12 +86,15 @@ func (s *story) tell() {
 	c.File("balancer.yaml", "watch-config: false\nfall: 3\n")
 	front.Signal(syscall.SIGHUP)
 	s.logs("balancer", front.Process, "settings were read again")
+	c.File("balancer.yaml", "watch-config: false\nfall: 3\ndemo-page: true\n")
+	front.Signal(syscall.SIGHUP)
+	s.asks("balancer", front.Admin, "GET", "overview", "needRestart")
 	c.File("balancer.yaml", "fall: many\n")
 	front.Signal(syscall.SIGHUP)
 	s.logs("balancer", front.Process, "the settings have mistakes: those of before stay in force")
 
 	c.Secret = "another"
-	c.Comet("stranger")
+	c.StartingComet("stranger")
 	s.logs("comet", a.Process, "a comet's handshake is refused")
 
 	b.Kill()
@@ -144,7 +147,8 @@ func (s *story) store() {
 	flags := []string{"--store", "nats://" + node.listen, "--durable-channels", durableChannels}
 	a := c.Comet("a", flags...)
 	c.Comet("b", flags...)
-	s.asks("comet", a.Admin, "GET", "store", `"url"`, `"agreed":true`, `"log"`, `"start"`)
+	const peerHasLog = `"}]` // The log is the last field of a peer, once that has reached the store.
+	s.asks("comet", a.Admin, "GET", "store", `"url"`, `"agreed":true`, `"log"`, `"start"`, peerHasLog)
 	for _, route := range []string{"healthz", "readyz", "metrics", "log-level", "debug/pprof/"} {
 		s.asks("comet store", node.admin, "GET", route)
 	}

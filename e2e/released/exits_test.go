@@ -55,7 +55,6 @@ func newSituation(t *testing.T) *situation {
 	c := cloud.New(t)
 	comet := c.Comet("comet")
 	balancer := c.StaticBalancer("balancer", []string{"http://" + comet.Listen})
-	balancer.Ready()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

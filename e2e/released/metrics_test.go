@@ -106,7 +106,7 @@ func served(t *testing.T) []string {
 		"--rules-file", c.File("rules.yaml", "rules: [{channel: /a, allow: [publish], who: anyone}]\n"),
 		"--store", "nats://"+store.listen, "--durable-channels", durableChannels, "--presence-channels", "/rooms/*",
 		"--backend-url", backend.URL, "--backend-channels", "/service/backend")
-	balancer := c.StaticBalancer("b", nil, "--gossip", "127.0.0.1:0", "--comets-file", c.File("comets", "https://"+comet.Listen+"\n"),
+	balancer := c.StartingStaticBalancer("b", nil, "--gossip", "127.0.0.1:0", "--comets-file", c.File("comets", "https://"+comet.Listen+"\n"),
 		"--tls-listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key, "--learn-sessions", "10", "--access-log", "stdout")
 	var lines []string
 	texts := map[string]string{

@@ -22,7 +22,7 @@ const firstWithMoves = "0.6.0"
 
 // During a rolling upgrade or a rollback, sessions move between comets of two versions, behind a balancer of either.
 func TestSessionsMoveBetweenVersions(t *testing.T) {
-	t.Parallel()
+	proc.NeedMachine(t)
 	forEachRelease(t, firstWithMoves, func(t *testing.T, r release) {
 		old := r.programs(t)
 		for name, balancer := range map[string]programs{"old balancer": old, "new balancer": current(t)} {

@@ -71,7 +71,7 @@ func faults(t *testing.T, h *peer.Host, s *site, url string, balancerFlags ...st
 	stop = l.flow(busy...)
 	s.front.Kill()
 	l.publish("/quiet/restart")
-	s.StaticBalancer("balancer-again", s.listed, append(balancerFlags, "--listen", s.front.Listen)...)
+	s.StartingStaticBalancer("balancer-again", s.listed, append(balancerFlags, "--listen", s.front.Listen)...)
 	l.reaches(all, "/orders/eu")
 	stop()
 	l.audit(all)
@@ -146,14 +146,11 @@ func gaps(t *testing.T, h *peer.Host) {
 	}
 	first := []string{"--durable-channels", durableChannels, "--store-dir", t.TempDir()}
 	m := start(first...)
-	awaitStore(t, m)
 	b := c.StaticBalancer("balancer", []string{"http://" + addr})
-	b.Ready()
 	all, l := subscribeAll(t, h, withReleased(), b.URL(), "/orders/**"), newLedger(t, m.URL())
 	l.reaches(all, "/orders/eu")
 	m.Kill()
 	m = start(first...)
-	awaitStore(t, m)
 	l.audit(all)
 
 	var want []string
@@ -178,7 +175,6 @@ func gaps(t *testing.T, h *peer.Host) {
 // replayIDs has jsforce ask for all that is kept, and for an id that was never issued.
 func replayIDs(t *testing.T, h *peer.Host) {
 	m := cloud.New(t).Comet("comet", "--gossip=", "--durable-channels", durableChannels, "--store-dir", t.TempDir())
-	awaitStore(t, m)
 	l := newLedger(t, m.URL())
 	l.publish("/orders/eu")
 	l.publish("/orders/eu")

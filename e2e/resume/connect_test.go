@@ -24,7 +24,6 @@ func TestConnectThroughTheBalancer(t *testing.T) {
 	comet := c.Comet("comet", "--jwt-secret-file", c.File("secret", secret), "--jwt-leeway", "1ms", "--anonymous",
 		"--rules-file", c.File("rules.yaml", connectRules), "--presence-channels", "/rooms/*",
 		"--durable-channels", "/rooms/*", "--store", startStore(t, c))
-	awaitStore(t, comet)
 	b := c.Balancer("balancer")
 	b.Covers(comet)
 	peer.TryConnect(t, b.URL(), secret, c.APIToken)

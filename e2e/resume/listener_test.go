@@ -3,7 +3,6 @@
 package resume
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -11,15 +10,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // listener is a client of connect in Node, with a network of its own. It subscribes to the plain channel /stream.
@@ -30,10 +30,7 @@ type listener struct {
 
 	name    string
 	network *cut.Proxy
-
-	mu       sync.Mutex
-	sessions int
-	numbers  []int
+	reader  delivery.Reader
 }
 
 // startListeners starts so many listeners of each kind, and waits until they have subscribed at an address.
@@ -47,21 +44,23 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 		for _, transports := range slices.Repeat([][]string{{peer.WebSocket}, {peer.LongPolling}, {peer.WebSocket, peer.LongPolling}}, each) {
 			l := &listener{Script: filepath.Join(root, script), Transports: transports, network: cut.New(t, addr)}
 			l.URL, l.name = "http://"+l.network.Addr()+cloud.Path, fmt.Sprintf("listener %d (%s over %s)", len(all), script, transports)
+			l.reader.Name = l.name
 			l.start(t, root)
 			all = append(all, l)
 		}
 	}
 	for _, l := range all {
-		l.awaitSessions(t, 1)
+		testenv.Until(t, proc.Patience, l.name+" has subscribed", func() bool { return l.reader.Sessions() > 0 })
 	}
 	return all
 }
 
-// distinctScripts returns today's client, and each released one that differs from it.
+// distinctScripts returns today's client, and the latest released one that differs from it. A thorough run has all releases.
 func distinctScripts(t *testing.T, root string) (scripts []string) {
 	seen := map[string]bool{}
 	for _, script := range []string{
-		"comet/js/halley.js", "testdata/released/halley-0.6.0.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
+		"comet/js/halley.js", "testdata/released/halley-0.7.0.js", "testdata/released/halley-0.6.0.js",
+		"testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
 	} {
 		text, err := os.ReadFile(filepath.Join(root, script))
 		if err != nil {
@@ -72,7 +71,7 @@ func distinctScripts(t *testing.T, root string) (scripts []string) {
 		}
 		seen[string(text)] = true
 	}
-	return scripts
+	return scripts[:testenv.Rounds(2, len(scripts))]
 }
 
 // start gives the listener a process of its own. In a shared one, the messages of other listeners could keep the event
@@ -87,47 +86,26 @@ func (l *listener) start(t *testing.T, root string) {
 }
 
 func (l *listener) note(event string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if n, err := strconv.Atoi(event); err == nil {
-		l.numbers = append(l.numbers, n)
+		l.reader.Hear([]byte(delivery.Message{By: streamName, N: n}.String()))
 	} else {
-		l.sessions++
+		l.reader.BeginSession()
 	}
 }
 
-func (l *listener) progress() (sessions int, numbers []int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.sessions, l.numbers
-}
-
-func (l *listener) awaitSessions(t *testing.T, want int) {
-	t.Helper()
-	proc.Until(t, proc.Patience, fmt.Sprintf("%s has subscribed in %d sessions", l.name, want), func() error {
-		if sessions, _ := l.progress(); sessions < want {
-			return fmt.Errorf("it has had %d", sessions)
-		}
-		return nil
-	})
-}
-
-// awaitNumbers demands the numbers from 1 to last, each once and in order.
+// awaitNumbers demands the numbers from 1 to last, each once and in order, and in one session.
 func (l *listener) awaitNumbers(t *testing.T, last int) {
 	t.Helper()
-	proc.Until(t, proc.Patience, fmt.Sprintf("%s has %d messages", l.name, last), func() error {
-		sessions, numbers := l.progress()
-		for i, n := range numbers {
-			if n != i+1 {
-				t.Fatalf("%s got %d where %d was due, and has had %d sessions", l.name, n, i+1, sessions)
-			}
-		}
-		if len(numbers) < last {
-			return fmt.Errorf("it has %d, after %d sessions", len(numbers), sessions)
-		}
-		return nil
-	})
+	published := delivery.Series{By: streamName}
+	for n := range last {
+		published.Confirmed = append(published.Confirmed, n+1)
+	}
+	if err := l.reader.Await(t, published).ErrUnlessContinued(); err != nil {
+		t.Fatal(err)
+	}
 }
+
+const streamName = "the stream"
 
 // stream publishes rising numbers on /stream.
 type stream struct {
@@ -154,16 +132,11 @@ func (s *stream) publish(count int) {
 	}
 }
 
-// flow publishes about a hundred messages a second until it is stopped.
+// flow publishes about a hundred messages a second until it is stopped. It does not slow down for listeners, because the
+// tests cut them off in order to see them catch up.
 func (s *stream) flow() (stop func()) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for pace := time.Tick(30 * time.Millisecond); ctx.Err() == nil; <-pace {
-			s.publish(3)
-		}
-	})
-	stop = func() { cancel(); running.Wait() }
-	s.t.Cleanup(stop)
-	return stop
+	return delivery.Start(s.t, delivery.Config{Pause: 30 * time.Millisecond, Publish: func(delivery.Message) error {
+		s.publish(3)
+		return nil
+	}}).Stop
 }

@@ -5,7 +5,6 @@
 package resume
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -81,10 +80,9 @@ func newSite(t *testing.T, cometFlags, balancerFlags []string) *site {
 		s.unused, s.listed = append(s.unused, addr), append(s.listed, "http://"+addr)
 	}
 	s.publishing = s.Comet("publishing", s.flags...)
-	awaitStore(t, s.publishing)
 	s.nextComet()
 	// A poller with the ack extension moves when an answer is empty or the drain ends, and here few answers are empty.
-	s.front = s.StaticBalancer("balancer", s.listed, slices.Concat(balancerFlags, []string{"--drain-time", "8s"})...)
+	s.front = s.StartingStaticBalancer("balancer", s.listed, slices.Concat(balancerFlags, []string{"--drain-time", "8s"})...)
 	s.front.Covers(s.comet)
 	return s
 }
@@ -104,19 +102,8 @@ func (s *site) nextComet() (before *cloud.Comet) {
 	before, addr := s.comet, s.unused[0]
 	s.unused = s.unused[1:]
 	s.comet = s.Comet("comet-"+addr[strings.LastIndex(addr, ":")+1:], slices.Concat(s.flags, []string{"--listen", addr})...)
-	awaitStore(s.t, s.comet)
 	if s.front != nil {
 		s.front.Covers(s.comet)
 	}
 	return before
-}
-
-func awaitStore(t *testing.T, m *cloud.Comet) {
-	t.Helper()
-	proc.Until(t, proc.Patience, m.Name+" has its store", func() error {
-		if m.Counter("halley_comet_store_up") != 1 {
-			return errors.New("its metrics say that it has not")
-		}
-		return nil
-	})
 }

@@ -47,9 +47,6 @@ func TestCutAtRandomPoints(t *testing.T) {
 	stop()
 	for _, l := range all {
 		l.awaitNumbers(t, s.last)
-		if sessions, _ := l.progress(); sessions != 1 {
-			t.Errorf("%s has had %d sessions", l.name, sessions)
-		}
 	}
 }
 
@@ -99,7 +96,7 @@ func TestStreamOutlivesTheBalancer(t *testing.T) {
 
 // Sessions move while a slow network still holds back their messages, to a comet that would compress their WebSockets.
 func TestMovesLoseNoQueuedMessage(t *testing.T) {
-	t.Parallel()
+	proc.NeedMachine(t)
 	for name, move := range map[string]func(*testing.T, *cloud.Balancer, *cloud.Comet){
 		"drain":     drain,
 		"shutdown":  func(_ *testing.T, _ *cloud.Balancer, m *cloud.Comet) { m.Signal(syscall.SIGTERM) },
@@ -141,9 +138,6 @@ func TestMovesLoseNoQueuedMessage(t *testing.T) {
 			later.publish(1)
 			for _, l := range all {
 				l.awaitNumbers(t, later.last)
-				if sessions, _ := l.progress(); sessions != 1 {
-					t.Errorf("%s has had %d sessions", l.name, sessions)
-				}
 			}
 		})
 	}

@@ -18,6 +18,7 @@ import (
 // Unlike that of the example, Flask's cookie stays valid after a logout. What the users do and must see is in
 // testdata/clients/browser/rooms/flask.mjs.
 func TestLoginsWithFlask(t *testing.T) {
+	proc.Repeats(t, "TestRooms")
 	peer.Need(t, "browser")
 	peer.Need(t, "flask")
 	peer.Need(t, "node9")
@@ -32,7 +33,6 @@ func TestLoginsWithFlask(t *testing.T) {
 
 	flags := []string{"--origins", origin, "--anonymous", "--backend-url", origin + "/halley", "--backend-cookie", "session"}
 	a, b := c.Comet("a", flags...), c.Comet("b", flags...)
-	c.Linked(a, b)
 	front := c.Balancer("front", "--origins", origin, "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key)
 	front.Covers(a, b)
 	api := "http://" + front.Listen + "/halley/v1"

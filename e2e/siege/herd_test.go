@@ -189,7 +189,6 @@ func TestHerdComesBackAtItsPaceBound(t *testing.T) {
 	}
 	proc.Until(t, 3*time.Minute, "all clients poll", allPoll)
 	second := c.Comet("comet-2", longMaxInterval...)
-	c.Linked(first, second)
 	b.Covers(first, second)
 	before, sessions := second.Handshakes(), herd.sessions.Load()
 

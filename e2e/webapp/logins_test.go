@@ -39,7 +39,10 @@ func testLogins(t *testing.T, generation string) {
 	})
 	t.Run("static file", s.testStaticFile)
 	t.Run("two balancers", s.testTwoBalancers)
-	t.Run("drain with a policy", func(t *testing.T) { s.testDrain(t, peer.GuardPolicy) })
+	t.Run("drain with a policy", func(t *testing.T) {
+		proc.Repeats(t, "the drain with a filter")
+		s.testDrain(t, peer.GuardPolicy)
+	})
 	t.Run("drain with a filter", func(t *testing.T) { s.testDrain(t, peer.GuardFilter) })
 	t.Run("kill", s.testKill) // last, since java-1 ends with it
 }

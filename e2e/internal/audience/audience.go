@@ -11,8 +11,10 @@ package audience
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,7 +24,9 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The comets need these as their rules-file and jwt-secret-file.
@@ -50,7 +54,7 @@ type Config struct {
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Clients  int // at least two for each room
 	Rooms    int
-	Pause    time.Duration // between two messages of a publisher, on average
+	Pause    time.Duration // between two messages of a publisher, on average over the publishers
 }
 
 // Audience is a running application.
@@ -58,18 +62,16 @@ type Audience struct {
 	t          *testing.T
 	users      []*user
 	publishers []*publisher
-	publishing sync.WaitGroup
-	isOver     atomic.Bool
 }
 
 type user struct {
 	*client.Client
+	reader       delivery.Reader
 	room         string
 	isSubscribed atomic.Bool
 	dials        atomic.Uint64
 
 	mu     sync.Mutex
-	heard  map[bayeux.RawJSON]int
 	breaks []error
 }
 
@@ -78,7 +80,6 @@ func Start(t *testing.T, cfg Config) *Audience {
 	a := &Audience{t: t}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
-	t.Cleanup(a.stopPublishing)
 	for i := range cfg.Clients {
 		transport := []client.Transport{client.WebSocket, client.LongPolling}[i%2]
 		u := newUser(t, cfg, i, transport)
@@ -99,14 +100,17 @@ func Start(t *testing.T, cfg Config) *Audience {
 	for room := range cfg.Rooms {
 		a.publishers = append(a.publishers, &publisher{way: "api", room: roomName(room), publish: publishThroughAPI(cfg)})
 	}
-	a.awaitAll("all users have subscribed", func(u *user) error {
-		if !u.isSubscribed.Load() {
-			return fmt.Errorf("%q has not", u.ClientID())
-		}
-		return nil
-	})
+	for _, u := range a.users {
+		testenv.Until(t, proc.Patience, u.reader.Name+" has subscribed", u.isSubscribed.Load)
+	}
 	for _, p := range a.publishers {
-		a.publishing.Go(func() { p.run(t.Context(), cfg.Pause, &a.isOver) })
+		var readers []*delivery.Reader
+		for _, u := range a.users {
+			if u.room == p.room {
+				readers = append(readers, &u.reader)
+			}
+		}
+		p.start(t, cfg.Pause/2+rand.N(cfg.Pause), readers)
 	}
 	return a
 }
@@ -119,7 +123,10 @@ func newUser(t *testing.T, cfg Config, n int, transport client.Transport) *user 
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &user{room: roomName(n / 2 % cfg.Rooms), heard: map[bayeux.RawJSON]int{}}
+	u := &user{room: roomName(n / 2 % cfg.Rooms)}
+	u.reader.Name = fmt.Sprintf("user %d (%s in %s)", n, transport, u.room)
+	u.reader.Story = func() string { return fmt.Sprint("; its breaks are ", u.listBreaks()) }
+	u.reader.AllowAnyOrder() // The API's requests reach any comet.
 	c := client.DefaultConfig(cfg.URL)
 	c.Transports = []client.Transport{transport}
 	c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -128,12 +135,11 @@ func newUser(t *testing.T, cfg Config, n int, transport client.Transport) *user 
 	}
 	c.Proxy = nil
 	c.HandshakeExt = func() bayeux.RawJSON { return bayeux.RawJSON("{}").With("token", bayeux.String(token)) }
-	c.OnHandshake = func(client.Reply) { u.isSubscribed.Store(u.Subscribe(t.Context(), u.room) == nil) }
-	c.OnMessage = func(m *bayeux.Message) {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		u.heard[m.Data]++
+	c.OnHandshake = func(client.Reply) {
+		u.reader.BeginSession()
+		u.isSubscribed.Store(u.Subscribe(t.Context(), u.room) == nil)
 	}
+	c.OnMessage = func(m *bayeux.Message) { u.reader.Hear([]byte(m.Data)) }
 	c.OnRetry = func(err error) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -145,19 +151,8 @@ func newUser(t *testing.T, cfg Config, n int, transport client.Transport) *user 
 	return u
 }
 
-func (a *Audience) awaitAll(what string, check func(*user) error) {
-	a.t.Helper()
-	proc.Until(a.t, proc.Patience, what, func() error {
-		for _, u := range a.users {
-			if err := check(u); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func (a *Audience) stopPublishing() {
-	a.isOver.Store(true)
-	a.publishing.Wait()
+func (u *user) listBreaks() []error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Clone(u.breaks)
 }

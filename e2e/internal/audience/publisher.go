@@ -6,57 +6,68 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 type publishFunc func(ctx context.Context, channel string, data bayeux.RawJSON) error
 
-// publisher sends numbered messages to a room, and repeats none. Its results are read after it has stopped.
+// publisher sends messages to a room, and finds out which of its failures a stopping balancer explains. Its fields belong
+// to its goroutine until it has stopped.
 type publisher struct {
+	*delivery.Publisher
 	way     string
 	room    string
 	publish publishFunc
 	socket  *user // nil unless it publishes on a WebSocket
+	pause   time.Duration
 
-	sent      int
-	confirmed []bayeux.RawJSON
-	failures  []error // These are all but those that a closed WebSocket explains.
+	dialsBefore uint64  // at the last confirmed publish
+	undecided   []error // the failures since then
+	failures    []error // These are all but those that a closed WebSocket explains.
 }
 
-// run ends with a confirmed publish after isOver is set, or when ctx ends.
-func (p *publisher) run(ctx context.Context, pause time.Duration, isOver *atomic.Bool) {
-	const maxFailuresAtEnd = 100
-	var failures []error // since the last confirmation
-	dialsBefore := p.socket.countDials()
-	for ctx.Err() == nil {
-		p.sent++
-		data := bayeux.String(fmt.Sprint(p.way, " ", p.sent))
-		dials := p.socket.countDials()
-		if err := p.publish(ctx, p.room, data); err != nil {
-			failures = append(failures, fmt.Errorf("at %s: %w", time.Now().Format(time.StampMilli), err))
-		} else {
-			p.confirmed = append(p.confirmed, data)
-			isSameSocket := p.socket.countDials() == dialsBefore
-			if isSameSocket || slices.ContainsFunc(failures, isClosedOtherwise) {
-				p.failures = append(p.failures, failures...)
-			}
-			failures = nil
-			dialsBefore = dials
-		}
-		if isOver.Load() && (len(failures) == 0 || len(failures) > maxFailuresAtEnd) {
-			break
-		}
-		time.Sleep(pause/2 + rand.N(pause))
+func (p *publisher) start(t *testing.T, pause time.Duration, readers []*delivery.Reader) {
+	p.pause = pause
+	p.dialsBefore = p.socket.countDials()
+	p.Publisher = delivery.Start(t, delivery.Config{
+		Name: p.way, Pause: pause, Readers: readers, OnFailure: delivery.GoOn,
+		Publish: func(m delivery.Message) error { return p.send(t.Context(), bayeux.RawJSON(m.String())) },
+	})
+}
+
+// send publishes data. A confirmation decides on the failures before it.
+func (p *publisher) send(ctx context.Context, data bayeux.RawJSON) error {
+	dials := p.socket.countDials()
+	if err := p.publish(ctx, p.room, data); err != nil {
+		p.undecided = append(p.undecided, fmt.Errorf("at %s: %w", time.Now().Format(time.StampMilli), err))
+		return err
 	}
-	p.failures = append(p.failures, failures...)
+	isSameSocket := p.socket.countDials() == p.dialsBefore
+	if isSameSocket || slices.ContainsFunc(p.undecided, isClosedOtherwise) {
+		p.failures = append(p.failures, p.undecided...)
+	}
+	p.undecided = nil
+	p.dialsBefore = dials
+	return nil
+}
+
+// finish stops the publisher. If its last publish has failed, it goes on until one is confirmed.
+func (p *publisher) finish(ctx context.Context) {
+	const maxFailuresAtEnd = 100
+	p.Stop()
+	for len(p.undecided) > 0 && len(p.undecided) <= maxFailuresAtEnd {
+		time.Sleep(p.pause)
+		_ = p.send(ctx, `"end"`) // A failure is among the undecided ones.
+	}
+	p.failures = append(p.failures, p.undecided...)
 }
 
 // countDials shows whether a WebSocket was replaced. The client reports no break for one that closes between two connects.

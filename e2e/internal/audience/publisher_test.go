@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -63,12 +64,11 @@ func TestOnlyAStoppingBalancerExcusesAFailedPublish(t *testing.T) {
 			running.Go(func() { _ = u.Run(t.Context()) }) // It ends with the test.
 			testenv.Until(t, proc.Patience, "the user has subscribed", u.isSubscribed.Load)
 
-			var isOver atomic.Bool
-			isOver.Store(true)
 			p := &publisher{room: u.room, publish: u.Publish, socket: u}
-			p.run(t.Context(), 200*time.Millisecond, &isOver)
-			if isExcused := len(p.failures) == 0; isExcused != want || p.sent < 2 {
-				t.Errorf("excused: %t, want %t; %d publishes were sent, with the failures %v", isExcused, want, p.sent, p.failures)
+			p.start(t, 200*time.Millisecond, nil)
+			p.finish(t.Context())
+			if isExcused := len(p.failures) == 0; isExcused != want || slices.Contains(p.Series().Confirmed, 1) {
+				t.Errorf("excused: %t, want %t; %v were confirmed, with the failures %v", isExcused, want, p.Series().Confirmed, p.failures)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/e2e/internal/delivery"
 )
 
 // ExpectNothingLost stops the publishers. It fails the test unless each user has kept its session and got each confirmed
@@ -15,25 +16,27 @@ import (
 func (a *Audience) ExpectNothingLost() {
 	t := a.t
 	t.Helper()
-	a.stopPublishing()
 	var confirmed, failed int
+	inRoom := map[string][]delivery.Series{}
 	for _, p := range a.publishers {
-		confirmed += len(p.confirmed)
-		failed += p.sent - len(p.confirmed)
-		if len(p.failures) > 0 || len(p.confirmed) == 0 {
-			t.Errorf("%s, %s: %d publishes were confirmed, and these have failed: %v", p.room, p.way, len(p.confirmed), p.failures)
+		p.finish(t.Context())
+		series := p.Series()
+		inRoom[p.room] = append(inRoom[p.room], series)
+		confirmed += len(series.Confirmed)
+		failed += p.Sent() - len(series.Confirmed)
+		if len(p.failures) > 0 || len(series.Confirmed) == 0 {
+			t.Errorf("%s, %s: %d publishes were confirmed, and these have failed: %v", p.room, p.way, len(series.Confirmed), p.failures)
 		}
 	}
 	var troubles []error
 	for _, u := range a.users {
-		if err := u.checkSession(); err != nil {
+		if err := errors.Join(u.reader.Await(t, inRoom[u.room]...).ErrUnlessContinued(), u.checkBreaks()); err != nil {
 			troubles = append(troubles, err)
 		}
 	}
 	if len(troubles) > 0 {
 		t.Errorf("%d of %d users had trouble, for example:\n%v", len(troubles), len(a.users), errors.Join(troubles[:min(len(troubles), 10)]...))
 	}
-	a.awaitAll("each user has each message once", func(u *user) error { return u.checkMessages(a.publishers) })
 	var deliveries uint64
 	for _, u := range a.users {
 		deliveries += u.Stats().Received
@@ -54,28 +57,9 @@ func isClosedOtherwise(err error) bool {
 	return isClosed && !isClosedByBalancer(err)
 }
 
-func (u *user) checkSession() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	hasOtherBreaks := slices.ContainsFunc(u.breaks, func(err error) bool { return !isClosedByBalancer(err) })
-	if sessions := u.Stats().Handshakes; sessions != 1 || hasOtherBreaks {
-		return fmt.Errorf("%d sessions, and the breaks %v", sessions, u.breaks)
-	}
-	return nil
-}
-
-func (u *user) checkMessages(publishers []*publisher) error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, p := range publishers {
-		if p.room != u.room {
-			continue
-		}
-		for _, data := range p.confirmed {
-			if n := u.heard[data]; n != 1 {
-				return fmt.Errorf("a user in %s has got %s %d times; its breaks are %v", u.room, data, n, u.breaks)
-			}
-		}
+func (u *user) checkBreaks() error {
+	if breaks := u.listBreaks(); slices.ContainsFunc(breaks, func(err error) bool { return !isClosedByBalancer(err) }) {
+		return fmt.Errorf("%s had the breaks %v", u.reader.Name, breaks)
 	}
 	return nil
 }

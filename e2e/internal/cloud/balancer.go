@@ -1,10 +1,8 @@
 package cloud
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"strings"
 
@@ -28,7 +26,7 @@ type Balancer struct {
 }
 
 // Balancer starts a balancer that gossips with the members so far, and waits
-// until it lets a client in.
+// until it uses them all and lets a client in.
 func (c *Cloud) Balancer(name string, args ...string) *Balancer {
 	c.tb.Helper()
 	return c.joined(c.balancer(name, c.gossiping(name, args)))
@@ -63,12 +61,21 @@ func (c *Cloud) gossiping(name string, args []string) []string {
 func (c *Cloud) joined(b *Balancer) *Balancer {
 	c.tb.Helper()
 	c.Seeds = append(c.Seeds, b.Gossip)
-	b.Ready()
+	b.awaitMembers()
+	b.LetsIn()
 	return b
 }
 
-// StaticBalancer starts a balancer in front of a fixed list, without gossip.
+// StaticBalancer starts a balancer in front of a fixed list, without gossip, and waits until it uses all its servers.
 func (c *Cloud) StaticBalancer(name string, comets []string, args ...string) *Balancer {
+	c.tb.Helper()
+	b := c.StartingStaticBalancer(name, comets, args...)
+	b.awaitListed()
+	return b
+}
+
+// StartingStaticBalancer is [Cloud.StaticBalancer], but waits only until the balancer listens.
+func (c *Cloud) StartingStaticBalancer(name string, comets []string, args ...string) *Balancer {
 	c.tb.Helper()
 	args = defaults(args,
 		"--listen", testenv.Addr(c.tb),
@@ -91,16 +98,11 @@ func (c *Cloud) of(p *proc.Process, ports map[string]string) *Balancer {
 // URL is the Bayeux URL that clients are given.
 func (b *Balancer) URL() string { return "http://" + b.Listen + Path }
 
-// Ready waits until a handshake through the balancer succeeds.
-func (b *Balancer) Ready() {
+// LetsIn waits until a handshake through the balancer succeeds, as after an outage.
+func (b *Balancer) LetsIn() {
 	b.cloud.tb.Helper()
-	b.cloud.awaitHandshake(b.Name, b.URL())
-}
-
-func (c *Cloud) awaitHandshake(name, url string) {
-	c.tb.Helper()
-	w := wire.New(c.tb, url)
-	proc.Until(c.tb, proc.Patience, name+" lets a client in", func() error {
+	w := wire.New(b.cloud.tb, b.URL())
+	proc.Until(b.cloud.tb, proc.Patience, b.Name+" lets a client in", func() error {
 		reply, err := w.Handshake()
 		if err != nil {
 			return err
@@ -136,27 +138,5 @@ func (b *Balancer) Covers(comets ...*Comet) {
 			}
 		}
 		return errors.Join(errs...)
-	})
-}
-
-// Takes waits until the balancer sends new sessions to a comet, by its name.
-func (b *Balancer) Takes(comet string) {
-	b.cloud.tb.Helper()
-	proc.Until(b.cloud.tb, proc.Patience, comet+" takes sessions", func() error {
-		res, err := http.Get("http://" + b.Admin + "/comets")
-		if err != nil {
-			return err
-		}
-		defer res.Body.Close()
-		var comets []struct{ Name, State string }
-		if err := json.NewDecoder(res.Body).Decode(&comets); err != nil {
-			return err
-		}
-		for _, c := range comets {
-			if c.Name == comet && c.State == "healthy" {
-				return nil
-			}
-		}
-		return fmt.Errorf("%+v", comets)
 	})
 }

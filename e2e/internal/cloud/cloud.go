@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ type Cloud struct {
 	tb     testing.TB
 	dir    string
 	key    string
+	comets []*Comet // all that were started
 	Secret string
 	Seeds  []string
 	// APIToken turns the HTTP API on in the comets that are started while it is set.
@@ -78,15 +80,15 @@ func (c *Cloud) run(s proc.Spec) (*proc.Process, map[string]string) {
 func defaults(args []string, pairs ...string) []string {
 	var out []string
 	for i := 0; i < len(pairs); i += 2 {
-		named := false
-		for _, a := range args {
-			named = named || a == pairs[i] || strings.HasPrefix(a, pairs[i]+"=")
-		}
-		if !named && pairs[i+1] != "" {
+		if !hasFlag(args, pairs[i]) && pairs[i+1] != "" {
 			out = append(out, pairs[i], pairs[i+1])
 		}
 	}
 	return append(out, args...)
+}
+
+func hasFlag(args []string, flag string) bool {
+	return slices.ContainsFunc(args, func(a string) bool { return a == flag || strings.HasPrefix(a, flag+"=") })
 }
 
 // File writes a file for a program of this cloud and returns its path.

@@ -12,15 +12,24 @@ import (
 // Comet is a running cmd/comet.
 type Comet struct {
 	*proc.Process
-	cloud  *Cloud
-	Listen string
-	Admin  string
-	Gossip string
+	cloud    *Cloud
+	hasStore bool
+	Listen   string
+	Admin    string
+	Gossip   string
 }
 
-// Comet starts a comet under a name, joined to the members so far. Flags in args
+// Comet starts a comet under a name, joined to the members so far, and waits until it is [Comet.Ready]. Flags in args
 // go before the defaults.
 func (c *Cloud) Comet(name string, args ...string) *Comet {
+	c.tb.Helper()
+	m := c.StartingComet(name, args...)
+	m.Ready()
+	return m
+}
+
+// StartingComet is [Cloud.Comet], but waits only until the comet listens.
+func (c *Cloud) StartingComet(name string, args ...string) *Comet {
 	c.tb.Helper()
 	args = defaults(args,
 		"--name", name,
@@ -32,30 +41,24 @@ func (c *Cloud) Comet(name string, args ...string) *Comet {
 	)
 	p, ports := c.start("comet", name, append([]string{"serve"}, args...))
 	m := &Comet{Process: p, cloud: c, Listen: ports["listen"], Admin: ports["admin"], Gossip: ports["gossip"]}
+	m.hasStore = hasFlag(args, "--store") || hasFlag(args, "--store-dir")
+	c.comets = append(c.comets, m)
 	c.Seeds = append(c.Seeds, m.Gossip)
 	return m
 }
 
-// Comets starts n comets, named comet-1 and so on, with the same flags. It waits
-// until each of them carries a message to each other.
+// Comets starts n comets, named comet-1 and so on, with the same flags.
 func (c *Cloud) Comets(n int, args ...string) []*Comet {
 	c.tb.Helper()
 	var all []*Comet
 	for i := range n {
 		all = append(all, c.Comet(fmt.Sprintf("comet-%d", i+1), args...))
 	}
-	c.Linked(all...)
 	return all
 }
 
 // URL is the comet's own Bayeux URL.
 func (m *Comet) URL() string { return "http://" + m.Listen + Path }
-
-// Ready waits until a handshake succeeds. A comet declines clients until the other comets have subscribed there.
-func (m *Comet) Ready() {
-	m.cloud.tb.Helper()
-	m.cloud.awaitHandshake(m.Name, m.URL())
-}
 
 // Holds tells whether the comet has a session.
 func (m *Comet) Holds(clientID string) bool {

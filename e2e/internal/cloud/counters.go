@@ -2,6 +2,7 @@ package cloud
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
@@ -61,24 +62,11 @@ func (b *Balancer) Counter(name string, labels ...string) float64 {
 }
 
 func read(admin, name string, labels []string) (float64, error) {
-	metrics, err := scrape(admin)
+	metrics, err := get(admin, "/metrics")
 	if err != nil {
 		return 0, err
 	}
-	defer metrics.Close()
-	return sum(metrics, name, labels)
-}
-
-func scrape(admin string) (io.ReadCloser, error) {
-	res, err := scraper.Get("http://" + admin + "/metrics")
-	if err != nil {
-		return nil, err
-	}
-	if res.StatusCode != http.StatusOK {
-		res.Body.Close()
-		return nil, fmt.Errorf("status %d", res.StatusCode)
-	}
-	return res.Body, nil
+	return sum(bytes.NewReader(metrics), name, labels)
 }
 
 // sum adds up samples in Prometheus' text format: name{labels} value.
@@ -119,12 +107,11 @@ func (b *Balancer) Refused() float64 { return b.Counter("halley_balancer_refused
 // Refusals are the counters of refused requests as they stand in the metrics, with their reasons.
 func (b *Balancer) Refusals() (counters []string) {
 	b.cloud.tb.Helper()
-	metrics, err := scrape(b.Admin)
+	metrics, err := get(b.Admin, "/metrics")
 	if err != nil {
 		b.cloud.tb.Fatalf("read the metrics of %s: %v", b.Name, err)
 	}
-	defer metrics.Close()
-	for s := bufio.NewScanner(metrics); s.Scan(); {
+	for s := bufio.NewScanner(bytes.NewReader(metrics)); s.Scan(); {
 		if strings.HasPrefix(s.Text(), "halley_balancer_refused_total{") {
 			counters = append(counters, s.Text())
 		}

@@ -69,6 +69,13 @@ func (e *events) All() []Event {
 	return append([]Event(nil), e.all...)
 }
 
+// after returns the events from a mark on. The caller must not change them.
+func (e *events) after(mark int) []Event {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.all[mark:]
+}
+
 // From returns the events from a time on.
 func (e *events) From(at time.Time) []Event {
 	e.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -42,6 +43,9 @@ var directory = sync.OnceValues(func() (string, error) {
 // Main runs the tests of a package that starts our programs, and clears away what
 // was built for them. TestMain calls it.
 func Main(m *testing.M) {
+	if err := thisMachine.relock(syscall.LOCK_SH); err != nil {
+		panic(err)
+	}
 	code := m.Run()
 	if dir, err := directory(); err == nil {
 		os.RemoveAll(dir)

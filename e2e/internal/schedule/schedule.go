@@ -1,4 +1,4 @@
-// Package schedule tells a test when it may end a run of `comet chaos`.
+// Package schedule ends a run of `comet chaos` when it has caught up.
 //
 // A run fails if its deliveries lag when it ends. How long they lag after a fault depends on the machine, above all on
 // other tests that write to the store's disk. So a test starts a long run, and interrupts it once it has caught up.
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -26,6 +27,7 @@ const (
 
 // Schedule says when the messages of a run are due. The rooms take turns.
 type Schedule struct {
+	run      *proc.Process
 	began    time.Time
 	rooms    int
 	interval time.Duration
@@ -35,13 +37,12 @@ type Schedule struct {
 func AwaitStart(tb testing.TB, run *proc.Process, rooms, rate int) Schedule {
 	tb.Helper()
 	testenv.Until(tb, patience, "comet chaos publishes", func() bool { return strings.Contains(run.Log(), "publishing for") })
-	return Schedule{began: time.Now(), rooms: rooms, interval: time.Second / time.Duration(rate)}
+	return Schedule{run: run, began: time.Now(), rooms: rooms, interval: time.Second / time.Duration(rate)}
 }
 
-// AwaitCaughtUp waits until a subscriber at url gets the messages of all rooms on time.
-func (s Schedule) AwaitCaughtUp(tb testing.TB, url string) {
+// End interrupts the run as soon as a subscriber gets the messages of all rooms on time. probe is a client without a session.
+func (s Schedule) End(tb testing.TB, probe *wire.Client) {
 	tb.Helper()
-	probe := wire.New(tb, url)
 	defer probe.Close()
 	proc.Until(tb, patience, "all rooms have caught up", func() error {
 		if err := poll(tb, probe); err != nil {
@@ -53,6 +54,7 @@ func (s Schedule) AwaitCaughtUp(tb testing.TB, url string) {
 		}
 		return nil
 	})
+	s.run.Signal(syscall.SIGINT)
 }
 
 // poll fetches messages, after subscribing to all rooms if the probe has no session.

@@ -54,8 +54,13 @@ func NewFrom(tb testing.TB, url, local string) *Client {
 	if local != "" {
 		d.LocalAddr = &net.TCPAddr{IP: net.ParseIP(local)}
 	}
+	return NewWithDialer(tb, url, d.DialContext)
+}
+
+// NewWithDialer makes a client that opens all its connections with dial, for example in a network namespace.
+func NewWithDialer(tb testing.TB, url string, dial func(ctx context.Context, network, address string) (net.Conn, error)) *Client {
 	c := &Client{tb: tb, URL: url, Header: http.Header{}, http: &http.Client{
-		Transport:     &http.Transport{DialContext: d.DialContext},
+		Transport:     &http.Transport{DialContext: dial},
 		Timeout:       90 * time.Second,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
