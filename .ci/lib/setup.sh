@@ -15,7 +15,7 @@ lacks() {
 # The linter is compiled while apt waits for its downloads.
 install() {
 	local status=0
-	require=node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python
+	require=root,files,node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python
 	if $full; then
 		require+=,rpm,dpkg,redis,kubernetes,pods,history
 	fi

@@ -14,19 +14,34 @@ race() { GORACE=atexit_sleep_ms=0 thoroughly -race -timeout 20m "$@"; }
 # only start processes do so before a release.
 race_tools='/(e2e|examples|internal/crowd)(/|$)'
 race_product() { race $(go list ./... | grep -vE "$race_tools"); }
-race_others() { race $(go list ./... | grep -E "$race_tools"); }
+race_others() {
+	local status=0
+	race $(go list ./... | grep -E "$race_tools") || status=1
+	simulations -race -timeout 30m || status=1
+	return $status
+}
+
+# simulations ARGUMENT...: runs the tests that all other stages skip as long simulations, with all their rounds. In a thorough
+# run, the balancer's would be on real sockets.
+simulations() {
+	local -x HALLEY_TEST_SIMULATIONS=on
+	local status=0
+	thoroughly "$@" ./internal/test/simcloud || status=1
+	go_test "$@" -run "$(tests_calling testenv.LongSimulation)" $(packages_with 'testenv\.LongSimulation\(' '' | grep -v /simcloud) || status=1
+	return $status
+}
 
 # Virtual time bypasses the fast path, so the balancer's tests run again on real sockets: over TLS here, and plain in the stage
-# race. The other packages that have more to test in a thorough run go with them.
+# race. The other packages that have more to test in a thorough run go with them, except for the simulations.
 sockets() {
 	local packages
-	packages=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '') || return 1
+	packages=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '' | grep -v /simcloud) || return 1
 	HALLEY_TEST_TLS=on thoroughly $packages
 }
 
 portable() {
 	local status=0
-	.ci/portable || status=1
+	HALLEY_TEST_SIMULATIONS=on .ci/portable || status=1
 	HALLEY_TEST_THOROUGH=on .ci/portable ./balancer ./comet || status=1
 	return $status
 }
@@ -34,18 +49,24 @@ portable() {
 # Much of these tests' time is waiting, and slots limit the browsers, JVMs and Node processes (e2e/internal/proc), so three
 # packages run at a time. Docker goes first, beside packages without a browser, because browsers have to wait for it.
 # Outside e2e, the demo's page is tested with Node, and the subjects of certificates with OpenSSL.
+#
+# The tests that need the machine to themselves come last, so that they do not wait for whole packages to end.
 e2e() {
-	go_test -p 3 -timeout 20m "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
-		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn
+	local alone status=0
+	alone=$(tests_calling proc.NeedMachine)
+	go_test -p 3 -timeout 20m -skip "$alone" "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
+		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn ||
+		status=1
+	go_test -p 1 -timeout 20m -run "$alone" "$@" $(packages_with 'proc\.NeedMachine\(' e2e) || status=1
+	return $status
 }
 
-# Under the race detector, the deployment's processes need nearly two processors. Beside other packages, their gossip fails and
-# moves reach their deadline, so that test runs alone.
-race_e2e() {
-	local alone='^TestDeploymentLosesNothing$' status=0
-	e2e -tags e2e -race -skip "$alone" || status=1
-	go_test -tags e2e -race -run "$alone" ./e2e/deploy || status=1
-	return $status
+# tests_calling FUNCTION: a pattern for go test that matches the tests whose own function calls that one.
+tests_calling() {
+	local names
+	names=$(grep -rlF --include='*_test.go' --exclude-dir=node_modules "$1(" . |
+		xargs awk -v call="$1(" '/^func / { name = $2; sub(/\(.*/, "", name) } name ~ /^Test/ && index($0, call) { print name }')
+	echo "^($(sort -u <<<"$names" | paste -sd '|'))\$"
 }
 
 # packages_with PATTERN TAGS: the directories whose tests have such a line. It spares linking the tests of all others.
@@ -66,7 +87,7 @@ slow_tests() {
 	local tests
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
 		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$') || return 1
-	go_test -tags e2e,full -timeout 60m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
+	thoroughly -tags e2e,full -timeout 60m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
 		$(cut -d: -f1 <<<"$tests" | xargs -n 1 dirname | sort -u)
 }
 
@@ -74,6 +95,7 @@ random_seeds() {
 	local status=0
 	go_test -tags e2e -run AnyMoment ./e2e/moves -seed 0 || status=1
 	go_test -tags e2e -run RandomPoints ./e2e/resume -seed 0 || status=1
+	local -x HALLEY_TEST_SIMULATIONS=on
 	go_test -timeout 40m ./balancer -run SeededSchedules -schedules 40 || status=1
 	HALLEY_SEED=random thoroughly -count=10 -timeout 40m ./internal/test/simcloud || status=1
 	return $status
@@ -82,7 +104,7 @@ random_seeds() {
 shuffled() {
 	local status=0
 	for _ in 1 2 3 4 5; do
-		go_test -shuffle=on ./... || status=1
+		HALLEY_TEST_SIMULATIONS=on go_test -shuffle=on ./... || status=1
 	done
 	return $status
 }

@@ -37,7 +37,7 @@ jobs:
           - name: vulnerabilities
             stages: vulnerabilities
           - name: test
-            stages: test
+            stages: test simulations
           - name: fuzz
             stages: fuzz
           # After the stage install, a test fails if its tool is missing, instead of being skipped.

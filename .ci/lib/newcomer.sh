@@ -1,0 +1,42 @@
+# Runs the README's test command as a newcomer would: without root, behind a proxy, and with few open files.
+
+# newcomer_home keeps the caches of the unprivileged user from one run to the next. That user may write only to its folder home.
+newcomer_home=/var/cache/halley-ci
+
+# readme_test is the command itself, in surroundings that tests must not depend on. Nothing listens at the proxy's address.
+readme_test='
+	ulimit -n 1024 &&
+	export HTTP_PROXY=http://127.0.0.1:9 HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY= no_proxy= &&
+	go clean -testcache &&
+	go test ./...'
+
+test_as_newcomer() {
+	go mod download || return 1
+	if [ "$(id -u)" -ne 0 ]; then
+		env -u HALLEY_REQUIRE sh -c "$readme_test"
+		return
+	fi
+	prepare_newcomer || return 1
+	# The checkout and root's caches may be closed to other users, so the user gets a copy of the files that Git would commit.
+	git ls-files -z --cached --others --exclude-standard | tar --create --null --files-from=- --ignore-failed-read |
+		as_newcomer 'rm -rf halley && mkdir halley && tar --extract --directory=halley' || return 1
+	as_newcomer "cd halley && $readme_test" </dev/null
+}
+
+# prepare_newcomer makes the user's home, and fills a module cache that it can read from root's.
+prepare_newcomer() {
+	local downloads
+	downloads=$(go env GOMODCACHE)/cache/download
+	(
+		umask 022
+		mkdir -p "$newcomer_home/home" && chown nobody "$newcomer_home/home" &&
+			GOMODCACHE=$newcomer_home/modules GOPROXY=file://$downloads GOSUMDB=off go mod download
+	)
+}
+
+# as_newcomer SCRIPT: runs it as the user nobody, in that user's home, with nothing of root's environment but Go.
+as_newcomer() {
+	setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --no-new-privs \
+		env --ignore-environment --chdir="$newcomer_home/home" HOME="$newcomer_home/home" GOMODCACHE="$newcomer_home/modules" \
+		PATH="$(go env GOROOT)/bin:/usr/bin:/bin" sh -c "$1"
+}
