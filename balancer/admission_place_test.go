@@ -22,7 +22,6 @@ func crowdConfig() Config {
 	cfg := quickConfig()
 	cfg.TrustedProxies = []string{"127.0.0.1"}
 	cfg.HandshakeWait = maxWait
-	cfg.MaxConns = 100_000 // The default depends on the machine's limit on open files.
 	return cfg
 }
 

@@ -191,13 +191,13 @@ func TestFastPathDoesNotWaitForever(t *testing.T) {
 //
 // Serial: its clients take all processors.
 func TestKillUnderManyPolls(t *testing.T) {
-	polls := testenv.Clients(1000)
-	testenv.NeedFiles(t, 4*polls)
+	testenv.NeedFiles(t)
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holdConnects(&a, &held))
 	other := newFakeComet(t, "b", answerOK)
 	b := runBalancer(t, quickConfig(), gossipOf(a, other))
+	polls := testenv.Clients(1000)
 	answers := make([]string, polls)
 	var wg sync.WaitGroup
 	for i := range polls {

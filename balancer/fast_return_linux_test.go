@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -45,6 +46,7 @@ func (r *testBalancer) awaitQueue(survivor *fakeComet, exit string) {
 }
 
 func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
+	testenv.NeedFiles(t)
 	t.Parallel()
 	b, victim, survivor, open := gatedFleet(t, bayeuxSocket(sticky.NewTag))
 	var conns []*websocket.Conn
@@ -78,6 +80,7 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 }
 
 func TestReturningPollersWaitInTheirLoop(t *testing.T) {
+	testenv.NeedFiles(t)
 	t.Parallel()
 	b, _, survivor, open := gatedFleet(t, answerOK)
 	b.admission.expectReturns(returningClients)

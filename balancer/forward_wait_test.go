@@ -22,6 +22,7 @@ import (
 // Handshakes that no comet can take wait without a goroutine, and are served when one is
 // back, each once and in its order.
 func TestHandshakesWaitOnTheFastPath(t *testing.T) {
+	testenv.NeedFiles(t)
 	needsFastPath(t)
 	cfg := longWaitConfig()
 	cfg.HandshakeWait = time.Minute // connecting all clients over TLS can take seconds

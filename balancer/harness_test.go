@@ -148,6 +148,9 @@ func startOn(t *testing.T, b *Balancer, ln Listener) *testBalancer {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(testenv.Context(t)))
 	var wg sync.WaitGroup
 	applyFastPathSetting(b)
+	if testenv.Virtual(t) && b.connLimiter.defaultMax == defaultMaxConns() {
+		b.connLimiter.defaultMax = 0 // Connections in memory take no files, so the machine's limit must not matter.
+	}
 	wg.Go(func() { b.Run(ctx) })
 	wg.Go(func() { b.ServeListeners(ctx, nil, ln) })
 	addr := ln.Addr().String()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
@@ -472,6 +473,7 @@ func (c smallWrites) Write(p []byte) (written int, err error) {
 
 // An idle tunnel keeps nothing of the request by which it began.
 func TestIdleTunnelKeepsNoRequest(t *testing.T) {
+	testenv.NeedFiles(t)
 	comets := make(chan net.Conn, 1)
 	b := oneLoop(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
 	const size = 12 << 10

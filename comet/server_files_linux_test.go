@@ -22,6 +22,7 @@ const (
 // withFewFiles runs a test in a process of its own, which may open testFileLimit files.
 func withFewFiles(t *testing.T, test func(t *testing.T)) {
 	t.Parallel()
+	testenv.NeedFiles(t)
 	testenv.Alone(t, func(t *testing.T) {
 		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: testFileLimit, Max: testFileLimit}); err != nil {
 			t.Fatal(err)

@@ -34,6 +34,7 @@ func roomMessage() *bayeux.Message {
 // One more subscriber costs a broadcast no allocation: neither the queueing nor the
 // writing.
 func TestDeliveriesDoNotAllocate(t *testing.T) {
+	testenv.NeedFiles(t) // A comet counts each session as a file.
 	testenv.NeedLinux(t, testenv.Epoll)
 	if testenv.Race {
 		t.Skip("the race detector allocates")

@@ -158,9 +158,9 @@ func testRestsAfterTheLastDeadline(t *testing.T, adopted adopter) {
 }
 
 func testTellsWhatHappenedBeforeDeadlines(t *testing.T, adopted adopter) {
-	const sockets = 2*maxEvents + 10
-	testenv.NeedFiles(t, 2*sockets)
+	testenv.NeedFiles(t)
 	l, _ := startLoop(t)
+	const sockets = 2*maxEvents + 10
 	late := 0 // in the loop
 	told := make(chan struct{}, 2*sockets)
 	h := handlerFunc(func(s *Socket, e Events) {

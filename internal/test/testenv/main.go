@@ -11,16 +11,26 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/halleycomet/halley/internal/net/openfiles"
 )
 
 // parallelTests is how many parallel tests run at a time. They mostly wait, so go test's default of one for each
 // processor leaves a small machine idle. Under the race detector they mostly compute, and would starve each other.
+// They also share the process's limit on open files.
 func parallelTests() int {
+	n := max(16, runtime.GOMAXPROCS(0))
 	if Race {
-		return max(6, runtime.GOMAXPROCS(0))
+		n = max(6, runtime.GOMAXPROCS(0))
 	}
-	return max(16, runtime.GOMAXPROCS(0))
+	if limit := openfiles.Limit(); limit > 0 {
+		n = min(n, max(1, limit/filesPerTest))
+	}
+	return n
 }
+
+// filesPerTest is how many files a test may have open without calling [NeedFiles].
+const filesPerTest = 256
 
 // SideBySide raises the number of parallel tests that run at a time, unless -parallel is given. TestMain calls it.
 // It also removes the machine's HTTP proxy from the environment, which could not reach the servers of a test.

@@ -59,13 +59,13 @@ func Need(tb testing.TB, what string) {
 	skipOrFail(tb, what, probe(), os.Getenv(RequireVar))
 }
 
-// NeedFiles skips the test unless the process may open so many files beyond what its other tests may be using. When
-// HALLEY_REQUIRE lists "files", the test fails instead.
-func NeedFiles(tb testing.TB, n int) {
+// NeedFiles is for a test that has hundreds or thousands of files open, such as real connections. It skips the test unless
+// the limit on open files is ample. When HALLEY_REQUIRE lists "files", the test fails instead.
+func NeedFiles(tb testing.TB) {
 	tb.Helper()
-	const forOtherTests = 512
-	if limit := openfiles.Limit(); limit > 0 && limit < n+forOtherTests {
-		Lacks(tb, "files", fmt.Errorf("the limit on open files is %d, and the test wants %d; see ulimit -Hn", limit, n+forOtherTests))
+	const ample = 8192
+	if limit := openfiles.Limit(); limit > 0 && limit < ample {
+		Lacks(tb, "files", fmt.Errorf("the limit on open files is %d, and the test wants %d; see ulimit -Hn", limit, ample))
 	}
 }
 
