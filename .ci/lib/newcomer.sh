@@ -16,27 +16,33 @@ test_as_newcomer() {
 		env -u HALLEY_REQUIRE sh -c "$readme_test"
 		return
 	fi
-	prepare_newcomer || return 1
-	# The checkout and root's caches may be closed to other users, so the user gets a copy of the files that Git would commit.
-	git ls-files -z --cached --others --exclude-standard | tar --create --null --files-from=- --ignore-failed-read |
-		as_newcomer 'rm -rf halley && mkdir halley && tar --extract --directory=halley' || return 1
-	as_newcomer "cd halley && $readme_test" </dev/null
-}
-
-# prepare_newcomer makes the user's home, and fills a module cache that it can read from root's.
-prepare_newcomer() {
-	local downloads
-	downloads=$(go env GOMODCACHE)/cache/download
 	(
 		umask 022
-		mkdir -p "$newcomer_home/home" && chown nobody "$newcomer_home/home" &&
-			GOMODCACHE=$newcomer_home/modules GOPROXY=file://$downloads GOSUMDB=off go mod download
+		mkdir -p "$newcomer_home/home" && chown nobody "$newcomer_home/home" || exit
+		exec 9>"$newcomer_home/lock" && flock 9 || exit # Other checkouts use the same copy.
+		share_go && copy_checkout && as_newcomer "cd halley && $readme_test" </dev/null
 	)
 }
 
-# as_newcomer SCRIPT: runs it as the user nobody, in that user's home, with nothing of root's environment but Go.
+# share_go copies the toolchain and the modules, because root's may be closed to other users.
+share_go() {
+	local downloads
+	downloads=$(go env GOMODCACHE)/cache/download
+	if ! cmp -s "$(go env GOROOT)/bin/go" "$newcomer_home/go/bin/go"; then
+		rm -rf "$newcomer_home/go" && cp -RL "$(go env GOROOT)" "$newcomer_home/go" && chmod -R a+rX "$newcomer_home/go" || return 1
+	fi
+	GOMODCACHE=$newcomer_home/modules GOPROXY=file://$downloads GOSUMDB=off "$newcomer_home/go/bin/go" mod download
+}
+
+# copy_checkout gives the user the files that Git would commit.
+copy_checkout() {
+	git ls-files -z --cached --others --exclude-standard | tar --create --null --files-from=- --ignore-failed-read |
+		as_newcomer 'rm -rf halley && mkdir halley && tar --extract --directory=halley'
+}
+
+# as_newcomer SCRIPT: runs it as the user nobody, in that user's home, and with nothing of root's environment.
 as_newcomer() {
 	setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --no-new-privs \
 		env --ignore-environment --chdir="$newcomer_home/home" HOME="$newcomer_home/home" GOMODCACHE="$newcomer_home/modules" \
-		PATH="$(go env GOROOT)/bin:/usr/bin:/bin" sh -c "$1"
+		PATH="$newcomer_home/go/bin:/usr/bin:/bin" sh -c "$1"
 }

@@ -109,7 +109,7 @@ quick() {
 	if grep -qx ./balancer <<<"$tested"; then
 		run_stage test 'logged go_test ./balancer' # in virtual time, which the thorough run has replaced with real sockets
 	fi
-	if grep -qx ./internal/test/simcloud <<<"$touched"; then
+	if grep -qx ./internal/test/simcloud <<<"$touched" || grep -qsF 'testenv.LongSimulation(' $(grep '_test\.go$' <<<"$changed") </dev/null; then
 		run_stage simulations "${stages[simulations]}"
 	fi
 	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -E '\.go$|^testdata/released/|^CHANGELOG\.md$' >/dev/null; then

@@ -84,11 +84,19 @@ bounds() {
 
 # slow_tests runs what has the tag full and no stage of its own. It finds the tests by that tag, so that none is forgotten.
 slow_tests() {
-	local tests
+	local tests alone status=0
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
 		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$') || return 1
-	thoroughly -tags e2e,full -timeout 60m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
-		$(cut -d: -f1 <<<"$tests" | xargs -n 1 dirname | sort -u)
+	alone=":func $(tests_calling proc.NeedMachine | tr -d ^)"
+	run_listed "$(grep -vE "$alone" <<<"$tests")" || status=1
+	run_listed "$(grep -E "$alone" <<<"$tests")" -p 1 || status=1
+	return $status
+}
+
+# run_listed LINES ARGUMENT...: runs the tests that are given as lines of "FILE:func NAME".
+run_listed() {
+	thoroughly -tags e2e,full -timeout 60m "${@:2}" -run "^($(sed 's/.*func //' <<<"$1" | paste -sd '|'))\$" \
+		$(cut -d: -f1 <<<"$1" | xargs -n 1 dirname | sort -u)
 }
 
 random_seeds() {

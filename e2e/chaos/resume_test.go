@@ -115,9 +115,9 @@ func (a *audited) takeBusiest() *cloud.Comet {
 	return busiest
 }
 
-// replace starts a comet in place of one that has ended.
+// replace starts a comet in place of one that has ended. Its store may be away.
 func (a *audited) replace(old *cloud.Comet) {
-	a.comets = append(a.comets, a.cloud.Comet(old.Name+"b", a.flags...))
+	a.comets = append(a.comets, a.cloud.StartingComet(old.Name+"b", a.flags...))
 }
 
 // finish ends the run, whose exit status is the audit's result.

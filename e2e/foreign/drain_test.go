@@ -64,15 +64,19 @@ func (c *chatter) check(t *testing.T) (refused, dropped, missed int) {
 			}
 		}
 	}
-	v := c.reader.Judge(taken)
+	var v delivery.Verdict
+	proc.Until(t, proc.Patience, c.Name+" has what was not published during a move", func() error {
+		v = c.reader.Judge(taken)
+		// The verdict would excuse whatever is missed between two sessions, even if it was queued before the move.
+		for _, m := range v.Missed {
+			if e, _ := c.Outcome(fmt.Sprint(m.N)); !c.moved(e.At) {
+				return fmt.Errorf("publish %d, which was taken at %d, has not come", m.N, e.At)
+			}
+		}
+		return nil
+	})
 	if len(v.Duplicated) > 0 {
 		t.Error(v.Err())
-	}
-	// The verdict would excuse whatever is missed between two sessions, even if it was queued before the move.
-	for _, m := range v.Missed {
-		if e, _ := c.Outcome(fmt.Sprint(m.N)); !c.moved(e.At) {
-			t.Errorf("%s: publish %d, which was taken at %d, did not come", c.Name, m.N, e.At)
-		}
 	}
 	return refused, dropped, len(v.Missed)
 }

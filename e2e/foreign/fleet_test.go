@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
@@ -16,6 +17,9 @@ import (
 // clients of its own. Those that count unknown sessions come before those whose checks would be counted.
 func TestFleet(t *testing.T) {
 	each(t, func(t *testing.T, kind string) {
+		if kind == peer.NodeServer {
+			proc.Repeats(t, "the test with CometD in Java")
+		}
 		servers := servers(t, kind, 3)
 		for _, c := range []struct {
 			name string

@@ -20,12 +20,7 @@ func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 func each(t *testing.T, test func(t *testing.T, kind string)) {
 	t.Helper()
 	for _, kind := range []string{peer.NodeServer, peer.JavaServer} {
-		t.Run(kind, func(t *testing.T) {
-			if kind == peer.NodeServer {
-				proc.Repeats(t, "the test with CometD in Java")
-			}
-			test(t, kind)
-		})
+		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
 }
 

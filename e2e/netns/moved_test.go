@@ -28,7 +28,6 @@ func TestCometComesBackWithAnotherAddress(t *testing.T) {
 
 // A balancer does not end by that, but is a member of the cloud at its new address.
 func TestBalancerComesBackWithAnotherAddress(t *testing.T) {
-	proc.Repeats(t, "TestCometComesBackWithAnotherAddress")
 	s := newNamespaces(t)
 	s.Scale(2)
 	site.Whole(t, s, "at first")

@@ -16,6 +16,9 @@ func lock(path string, how int) (unlock func(), err error) {
 	f, err := os.Open(path) // it may be another user's
 	if os.IsNotExist(err) {
 		f, err = os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
+		if err == nil {
+			_ = f.Chmod(0o644) // Other users need the file whatever our umask is. It fails if one of them has just made it.
+		}
 	}
 	if err != nil {
 		return nil, err
