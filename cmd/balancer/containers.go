@@ -44,19 +44,17 @@ func inContainer(s *balancer.CometStatus) bool {
 
 func isDown(s *balancer.CometStatus) bool { return s.State == balancer.Down.String() }
 
-// addLabels sets the Label of the comets that run in containers, unless a server really has that name. If it sets any,
-// it sorts the comets as they are displayed, because the order of IDs means nothing.
+// addLabels sets the Label of each comet that runs in a container, if that label would mean no other server. If it sets
+// any, it sorts the comets as they are displayed, because the order of IDs means nothing.
 func (c *containerNames) addLabels(comets []balancer.CometStatus) []balancer.CometStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lookUpLabels(comets)
-	taken := map[string]bool{}
-	for _, s := range comets {
-		taken[strings.ToLower(s.Called())] = true
-	}
+	owners := c.findOwners(comets)
 	hasLabels := false
 	for i, s := range comets {
-		if text := c.labels[s.Name].text; text != "" && !taken[strings.ToLower(text)] {
+		text := c.labels[s.Name].text
+		if text != "" && slices.Equal(owners[strings.ToLower(text)], []string{s.Name}) {
 			comets[i].Label = text
 			hasLabels = true
 		}
@@ -65,6 +63,33 @@ func (c *containerNames) addLabels(comets []balancer.CometStatus) []balancer.Com
 		slices.SortStableFunc(comets, func(a, b balancer.CometStatus) int { return compareLabels(a.Called(), b.Called()) })
 	}
 	return comets
+}
+
+// findOwners returns the servers that each name or label, in lower case, could mean. Compose gives a container's name to
+// its replacement, so a container that is down counts only if no running one has its label. The caller holds mu.
+func (c *containerNames) findOwners(comets []balancer.CometStatus) map[string][]string {
+	owners, down := map[string][]string{}, map[string][]string{}
+	add := func(to map[string][]string, text, server string) {
+		if text = strings.ToLower(text); !slices.Contains(to[text], server) {
+			to[text] = append(to[text], server)
+		}
+	}
+	for _, s := range comets {
+		add(owners, s.Called(), s.Name)
+		switch text := c.labels[s.Name].text; {
+		case text == "":
+		case isDown(&s):
+			add(down, text, s.Name)
+		default:
+			add(owners, text, s.Name)
+		}
+	}
+	for text, servers := range down {
+		if owners[text] == nil {
+			owners[text] = servers
+		}
+	}
+	return owners
 }
 
 // compareLabels puts comet-10 after comet-9.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -18,36 +17,15 @@ func hasContainerLabel(s balancer.CometStatus) bool { return inContainer(&s) && 
 // Anything by which the balancer itself knows a server goes before a label.
 func giveOrder(b *balancer.Balancer, labelled []balancer.CometStatus, input string, order func(name string) error) (name string, err error) {
 	isKnownToBalancer := len(b.CometsNamed(input)) > 0 || slices.Contains(b.AbsentDrains(), input)
-	switch ids := findContainers(labelled, input); {
-	case isKnownToBalancer || len(ids) == 0:
-		name = input
-	case len(ids) == 1:
-		name = ids[0]
-	default:
-		return "", fmt.Errorf("%q: %w: %s", input, balancer.ErrSeveralComets, strings.Join(ids, ", "))
+	at := slices.IndexFunc(labelled, func(s balancer.CometStatus) bool { return hasContainerLabel(s) && strings.EqualFold(s.Label, input) })
+	name = input
+	if at >= 0 && !isKnownToBalancer {
+		name = labelled[at].Name
 	}
 	if err := order(name); err != nil {
 		return "", withLabels(err, labelled)
 	}
 	return name, nil
-}
-
-// findContainers returns the IDs of the containers with a label. Compose gives a container's name to its replacement,
-// so containers that are down count only if no other has the label.
-func findContainers(labelled []balancer.CometStatus, label string) []string {
-	var all, running []string
-	for _, s := range labelled {
-		if hasContainerLabel(s) && strings.EqualFold(s.Label, label) {
-			all = append(all, s.Name)
-			if !isDown(&s) {
-				running = append(running, s.Name)
-			}
-		}
-	}
-	if len(running) > 0 {
-		return slices.Compact(running)
-	}
-	return slices.Compact(all)
 }
 
 // cometsNamed is [balancer.Balancer.CometsNamed] with labels.

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/cmd/balancer/internal/eventlog"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -45,13 +48,14 @@ func TestOrdersAcceptTheLabelOfAContainer(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		f := newContainerFleet(t,
 			"111111111111 comet-2 down", "222222222222 comet-2 healthy", "333333333333 web healthy", "444444444444 twin healthy",
-			"555555555555 twin healthy", "666666666666 comet-3 down", "web - healthy")
+			"555555555555 twin healthy", "666666666666 comet-3 down", "777777777777 22222222 healthy", "web - healthy")
 		for input, want := range map[string]string{
 			"comet-2":      "222222222222", // It has replaced the container that is down.
 			"Comet-2":      "222222222222",
 			"comet-3":      "666666666666",
 			"111111111111": "111111111111",
 			"web":          "web",
+			"22222222":     "22222222", // The tag of a comet goes before a label.
 		} {
 			var got string
 			name, err := giveOrder(f.balancer, f.labelled(), input, func(name string) error {
@@ -63,7 +67,7 @@ func TestOrdersAcceptTheLabelOfAContainer(t *testing.T) {
 			}
 		}
 		_, err := giveOrder(f.balancer, f.labelled(), "twin", f.balancer.Undrain)
-		refuses(t, "twin", err, balancer.ErrSeveralComets, "444444444444, 555555555555")
+		refuses(t, "twin", err, balancer.ErrNoSuchComet, "444444444444, 555555555555") // A label that two share is given to neither.
 	})
 }
 
@@ -96,6 +100,25 @@ func TestStatusShowsLabelsAndContainers(t *testing.T) {
 		want := []string{"COMET CONTAINER", "web -", "comet-9 222222222222", "comet-10 111111111111", "333333333333 333333333333"}
 		if !slices.Equal(got, want) {
 			t.Errorf("got the first and last columns %q, want %q", got, want)
+		}
+	})
+}
+
+func TestUndrainAndOverviewUseLabels(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := newContainerFleet(t, "111111111111 comet-1 healthy")
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+		request.SetPathValue("name", "comet-1")
+		response, err := drainActions(f.balancer, f.containers)["/comets/{name}/undrain"](request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		overview := newObserver(f.balancer, f.containers, nil, eventlog.New(1)).buildOverview(nil)
+		for route, comets := range map[string][]balancer.CometStatus{"undrain": response.([]balancer.CometStatus), "overview": overview.Comets} {
+			if len(comets) != 1 || comets[0].Label != "comet-1" {
+				t.Errorf("%s: got %+v, want one comet with the label comet-1", route, comets)
+			}
 		}
 	})
 }

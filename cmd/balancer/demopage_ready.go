@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -12,15 +13,25 @@ import (
 )
 
 // The balancer does not know how many comets there will be. It takes the cluster for complete once their number has
-// stayed the same for clusterSettleTime.
+// stayed the same for clusterSettleTime. On a busy machine, Docker starts them two or three seconds apart.
 const (
-	clusterSettleTime   = 2 * time.Second
+	clusterSettleTime   = 5 * time.Second
 	clusterPollInterval = 100 * time.Millisecond
 )
 
+// checkDemoURL accepts an empty text, which means that there is no announcement.
+func checkDemoURL(text string) error {
+	u, err := url.Parse(text)
+	isWebAddress := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+	if text != "" && !isWebAddress {
+		return fmt.Errorf("%q is not a URL such as http://127.0.0.1:8080", text)
+	}
+	return nil
+}
+
 // announceDemoPage prints one line with the address of the demo page when the cluster is ready, and returns when ctx ends.
 // The line is for a person who watches the logs of all containers, so it is not in the log's format.
-func announceDemoPage(ctx context.Context, w io.Writer, url string, comets func() []balancer.CometStatus) error {
+func announceDemoPage(ctx context.Context, w io.Writer, address string, comets func() []balancer.CometStatus) error {
 	ready, since := 0, time.Now()
 	for sleep.For(ctx, clusterPollInterval) {
 		if n := countReadyComets(comets()); n != ready {
@@ -28,7 +39,7 @@ func announceDemoPage(ctx context.Context, w io.Writer, url string, comets func(
 			since = time.Now()
 		}
 		if ready > 0 && time.Since(since) >= clusterSettleTime {
-			fmt.Fprintf(w, "The cluster is ready. Open %s in your browser.\n", url)
+			fmt.Fprintf(w, "The cluster is ready. Open %s in your browser.\n", address)
 			break
 		}
 	}

@@ -24,8 +24,8 @@ func TestDemoPageIsAnnouncedOnceTheCometsAreThere(t *testing.T) {
 		}{
 			{nil, time.Minute, ""},
 			{[]balancer.CometStatus{{Store: "up"}, {LetsUsersIn: true, Store: "down"}}, time.Minute, ""},
-			{[]balancer.CometStatus{up}, 1500 * time.Millisecond, ""},
-			{[]balancer.CometStatus{up, up}, 1500 * time.Millisecond, ""},
+			{[]balancer.CometStatus{up}, 4500 * time.Millisecond, ""},
+			{[]balancer.CometStatus{up, up}, 4500 * time.Millisecond, ""},
 			{[]balancer.CometStatus{up, up, {}}, time.Second, readyLine},
 			{[]balancer.CometStatus{up}, time.Minute, readyLine},
 		}
@@ -64,4 +64,13 @@ func TestDemoURLNeedsTheDemoPage(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDemoURLMustBeAWebAddress(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"127.0.0.1:8080", "not a URL", "http://a\nb"} {
+		if status, _, said := runProgram(t, nil, "--comets", "http://127.0.0.1:1", "--demo-url", text); status != 2 || !strings.Contains(said, "--demo-url") {
+			t.Errorf("%q: got status %d and %q, want status 2 and the setting's name", text, status, said)
+		}
+	}
 }

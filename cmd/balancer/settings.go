@@ -177,6 +177,7 @@ func (s *settings) check() error {
 	if s.demoPage && s.balancer.ProxyProtocol == balancer.ProxyProtocolRequired {
 		r.Add("demo-page", errors.New("does not work with --proxy-protocol required, since its own clients send no such header; use optional"))
 	}
+	r.Add("demo-url", checkDemoURL(s.demoURL))
 	s.checkTLS(r)
 	if r.Strict() {
 		s.checkFileContents(r)
