@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The page of a balancer ends a comet that lets itself be killed, and says so where one does not. Without --demo-page the
@@ -54,5 +56,32 @@ func TestDemoPageKillsAComet(t *testing.T) {
 	}
 	if status, why := ask(front, http.MethodPost, "/demo/comets/willing/start"); status != http.StatusConflict {
 		t.Errorf("start: %d %s", status, why)
+	}
+}
+
+// A rebalancing can move the page's own clients, also after drains have moved their sessions.
+func TestRebalancingEvensOutTheClientsOfTheDemoPage(t *testing.T) {
+	proc.Repeats(t, "TestSessionsContinue of package moves")
+	proc.NeedMachine(t)
+	const clients = 30
+	c := cloud.New(t)
+	comets := c.Comets(3)
+	b := c.Balancer("balancer", "--demo-page", "--slow-start", "0s")
+	resp, err := http.Post(fmt.Sprint("http://", b.Listen, "/demo/clients?more=", clients), "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	testenv.Until(t, proc.Patience, "the clients are there", func() bool {
+		return comets[0].Sessions()+comets[1].Sessions()+comets[2].Sessions() > clients
+	})
+	for _, command := range []string{
+		"drain comet-3 --wait", "undrain comet-3", // so that every session has moved by the end
+		"drain comet-1 --wait", "drain comet-2 --wait", "undrain comet-1", "undrain comet-2", "rebalance --wait",
+	} {
+		p := proc.Start(t, proc.Spec{Name: command, Path: proc.Program(t, "balancer"), Args: append(strings.Fields(command), "--admin", b.Admin)})
+		if status := p.Wait(2 * proc.Patience); status != 0 {
+			t.Fatalf("%s: got the exit status %d, want 0", command, status)
+		}
 	}
 }

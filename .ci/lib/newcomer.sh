@@ -5,6 +5,7 @@ newcomer_home=/var/cache/halley-ci
 
 # readme_test is the command itself, in surroundings that tests must not depend on. Nothing listens at the proxy's address.
 readme_test='
+	[ "$(id -u)" -ne 0 ] &&
 	ulimit -n 1024 &&
 	export HTTP_PROXY=http://127.0.0.1:9 HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY= no_proxy= &&
 	go clean -testcache &&

@@ -57,7 +57,7 @@ e2e() {
 	go_test -p 3 -timeout 20m -skip "$alone" "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
 		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn ||
 		status=1
-	go_test -p 1 -timeout 20m -run "$alone" "$@" $(packages_with 'proc\.NeedMachine\(' e2e) || status=1
+	go_test -p 1 -timeout 20m -run "$alone" "$@" $(packages_with "^func ${alone//[$^]/}\(" e2e) || status=1
 	return $status
 }
 

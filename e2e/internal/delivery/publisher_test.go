@@ -53,3 +53,25 @@ func TestPublisherSkipsAFailedNumberAndEndsWithOneMore(t *testing.T) {
 		}
 	})
 }
+
+// errorCounter is a test that only counts its errors.
+type errorCounter struct {
+	testing.TB
+	errors atomic.Int32
+}
+
+func (c *errorCounter) Error(...any) { c.errors.Add(1) }
+
+func TestFailedPublishEndsThePublisher(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		for reaction, want := range map[OnFailure]int32{FailTest: 1, End: 0} {
+			test := &errorCounter{TB: t}
+			p := Start(test, Config{Pause: time.Second, OnFailure: reaction, Publish: func(Message) error { return errors.New("refused") }})
+			time.Sleep(time.Minute)
+			if got := test.errors.Load(); got != want || p.Sent() != 1 {
+				t.Errorf("reaction %d: got %d errors after %d publishes, want %d after one", reaction, got, p.Sent(), want)
+			}
+		}
+	})
+}

@@ -5,6 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // replay returns a reader that has got the numbers in script. A bar is a handshake, and a tilde gives up a connection.
@@ -87,5 +90,20 @@ func TestOnlyTheFirstMessagesOfASessionMayCross(t *testing.T) {
 	script += fmt.Sprint(" ", crossing+2, " ", crossing+1)
 	if got, want := summarize(replay(t, true, script).Judge()), fmt.Sprint("late:", crossing+1); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAwaitWaitsForWhatIsStillOnItsWay(t *testing.T) {
+	t.Parallel()
+	for script, late := range map[string]int{"1": 2, "~ 2": 1} {
+		t.Run(script, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				r := replay(t, false, script)
+				time.AfterFunc(time.Second, func() { r.Hear([]byte(Message{By: "a", N: late}.String())) })
+				if got := summarize(r.Await(t, Series{By: "a", Confirmed: []int{1, 2}})); got != "" {
+					t.Errorf("got the verdict %q, want nothing to be absent", got)
+				}
+			})
+		})
 	}
 }

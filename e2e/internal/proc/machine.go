@@ -13,6 +13,11 @@ type machine struct {
 	unlock func() // nil while this binary does not hold the lock
 }
 
+const (
+	machineFile = "halley-e2e-machine.lock"
+	queueFile   = "halley-e2e-machine-queue.lock"
+)
+
 // thisMachine is used only by TestMain and by tests that are not parallel.
 var thisMachine = &machine{dir: os.TempDir()}
 
@@ -40,11 +45,11 @@ func (m *machine) relock(how int) error {
 		m.unlock()
 		m.unlock = nil
 	}
-	leaveQueue, err := Lock(filepath.Join(m.dir, "halley-e2e-machine-queue.lock"))
+	leaveQueue, err := Lock(filepath.Join(m.dir, queueFile))
 	if err != nil {
 		return err
 	}
 	defer leaveQueue()
-	m.unlock, err = lock(filepath.Join(m.dir, "halley-e2e-machine.lock"), how)
+	m.unlock, err = lock(filepath.Join(m.dir, machineFile), how)
 	return err
 }

@@ -63,10 +63,16 @@ func Need(tb testing.TB, what string) {
 // the limit on open files is ample. When HALLEY_REQUIRE lists "files", the test fails instead.
 func NeedFiles(tb testing.TB) {
 	tb.Helper()
+	Lacks(tb, "files", checkFileLimit(openfiles.Limit()))
+}
+
+// checkFileLimit takes 0 for no limit.
+func checkFileLimit(limit int) error {
 	const ample = 8192
-	if limit := openfiles.Limit(); limit > 0 && limit < ample {
-		Lacks(tb, "files", fmt.Errorf("the limit on open files is %d, and the test wants %d; see ulimit -Hn", limit, ample))
+	if limit > 0 && limit < ample {
+		return fmt.Errorf("the limit on open files is %d, and the test wants %d; see ulimit -Hn", limit, ample)
 	}
+	return nil
 }
 
 // Lacks is Need for what turns out to be missing later, such as packages that an installed tool cannot

@@ -111,3 +111,11 @@ func TestScale(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichLimitsOnFilesAreAmple(t *testing.T) {
+	for limit, want := range map[int]bool{0: true, 1024: false, 8191: false, 8192: true} {
+		if err := checkFileLimit(limit); (err == nil) != want {
+			t.Errorf("with a limit of %d, got %v, want it to be ample: %t", limit, err, want)
+		}
+	}
+}

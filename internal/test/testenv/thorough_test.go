@@ -57,3 +57,14 @@ func TestOnlyAThoroughRunTakesItsTime(t *testing.T) {
 		}
 	}
 }
+
+func TestLongSimulationRunsOnlyOnRequest(t *testing.T) {
+	for value, wantSkip := range map[string]bool{"on": false, "": true} {
+		t.Setenv(SimulationsVar, value)
+		var v verdict
+		LongSimulation(&v)
+		if isSkipped := strings.HasPrefix(v.said, "skip:"); isSkipped != wantSkip {
+			t.Errorf("with %s=%s, got %q, want a skip: %t", SimulationsVar, value, v.said, wantSkip)
+		}
+	}
+}
