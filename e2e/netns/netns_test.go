@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -77,10 +78,9 @@ func (s *namespaces) start(serviceName, name string) *node {
 	n.namespace, n.addr = s.network.node()
 	var env []string
 	for key, value := range service.Environment {
+		value = composeVariable.ReplaceAllString(value, "$1")
 		if strings.HasSuffix(key, "_AUTO_FILE") {
 			value = filepath.Join(s.keys, strings.ReplaceAll(value, "/", "-"))
-		} else if preset, ok := strings.CutPrefix(value, "${"+key+":-"); ok {
-			value = strings.TrimSuffix(preset, "}")
 		}
 		if key == "HALLEY_STORE_DIR" {
 			value = s.t.TempDir() // in place of the volume
@@ -169,6 +169,9 @@ func (s *namespaces) announce() {
 	}
 	s.network.name(map[string][]string{"balancer": {s.balancer.addr}, "store": {s.store.addr}, "comet": comets})
 }
+
+// composeVariable matches ${NAME:-DEFAULT}. Its group is the default, which applies without a file .env.
+var composeVariable = regexp.MustCompile(`\$\{\w+:-([^}]*)\}`)
 
 // composeFile is what is taken from docker-compose.yml.
 type composeFile struct {
