@@ -1,0 +1,55 @@
+// Package drain decides which clients leave a comet, when, and where to, in drains and rebalancings. It reads and writes no
+// request, response or frame. Its owner, package balancer, asks it about each poll, applies the result, and reports what follows.
+//
+// # A drain
+//
+// The fleet gives a draining comet no new sessions, and calls [Manager.Begin]. From then on, a client may leave when it gets
+// a turn (pace.go). Turns come no faster than the drain's rate, no faster than the earlier clients arrive elsewhere (package
+// arrival), and no slower than the deadline requires. While no other comet lets users in, there are none (pause.go).
+//
+//	a poll      [Manager.PlanPoll] ─ no turn ──▶ the comet holds it for 3 s at most, so that the client asks again
+//	                               ─ released ─▶ the comet gives up the session, and the poll follows it
+//	                               ─ otherwise ▶ a [Dismissal]: the response tells the client to handshake
+//	a tunnel    the drain has the comet release the session, or closes the tunnel (tunnels.go)
+//
+// A poll that the comet already holds is ended where that cannot lose a message (idle.go). After three quarters of the time, the
+// comet can no longer put a release off. Shortly before the deadline, all polls are ended, and dismissed without a turn. The
+// drain is done when no client is left, none is on its way, and none can still come back. Each client counts once (count.go).
+//
+// # A rebalancing
+//
+// A rebalancing goes in rounds. It counts the clients (census.go), plans the moves (package rebalanceplan), and takes clients off
+// the fuller comets as a drain does, but forces nobody. Those comets still take new sessions, so each client gets a ticket
+// that names its next comet (rebalance_ticket.go). An operator begins a rebalancing, or an uneven load does (rebalance_watch.go).
+//
+// # Other balancers
+//
+// Each balancer drains its own clients. It sends the others its orders and its progress (peers.go), and only one of them
+// rebalances at a time (rebalance_peers.go).
+//
+// # What the owner must do
+//
+// It implements [Host], calls [Manager.SetFleet] once, and then [Manager.Run]. It also reports these events:
+//
+//   - A poll is held, is answered or fails: [Manager.BeginHold], [Manager.EndHold], [Manager.NotePoll], [Manager.NoteForcedPoll],
+//     [Manager.CountPoller] and [Manager.ForgetPoller].
+//   - A tunnel that was told to end has ended: [Manager.NoteTunnelEnd].
+//   - A client shows up at a comet: [Manager.NoteHandshake], [Manager.BeginClaim] and [Manager.NoteSessionFound].
+//
+// Before it places a session, it asks for the client's ticket with [Manager.Steer] or [Manager.NextComet].
+//
+// # Goroutines and locks
+//
+// Run has one goroutine that begins drains, up to five for each drain, one that rebalances, one for each comet that gives
+// clients away then, two for the other balancers, and one for each report under way. All other methods run in the caller's
+// goroutine. Only PlanPoll may wait, so the others can be called from an event loop. While nobody leaves, those for polls take no lock.
+//
+// Each lock is a leaf, and no method of the Host is called under one:
+//
+//	Manager.mu              the comets whose drains have yet to begin
+//	openReleases.mu         the released sessions of one drain
+//	deferredDisconnects.mu  its old sessions that have yet to be ended
+//	rebalancer.mu           the status of a rebalancing, and its order
+//	census.mu, round.mu     its counts, and its plan and tickets
+//	peerSet.mu              the reports of the other balancers
+package drain
