@@ -34,7 +34,7 @@ func newBusySite(t *testing.T, cfg Config, headers ...string) *busySite {
 	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
 	s := &busySite{busy: newBayeuxComet(t, "busy"), other: newBayeuxComet(t, "other")}
 	s.testBalancer = runBalancer(t, cfg, gossipOf(s.busy, s.other))
-	s.free = occupy(t, &backendOf(s.comet(s.busy)).handshakes)
+	s.free = occupy(t, &resourcesOf(s.comet(s.busy)).handshakes)
 	s.conn = s.dial("/cometd", append(headers, s.cookieOf(s.busy))...)
 	return s
 }
@@ -90,7 +90,7 @@ func TestHandshakeWaitsInItsTunnel(t *testing.T) {
 
 func TestLiveSessionPassesWaitingHandshakes(t *testing.T) {
 	s := newBusySite(t, crowdConfig())
-	occupy(t, &backendOf(s.comet(s.other)).handshakes)
+	occupy(t, &resourcesOf(s.comet(s.other)).handshakes)
 	s.sendAndAwaitQueue(socketHandshake)
 	for _, headers := range [][]string{nil, {s.cookieOf(s.busy)}, {s.cookieOf(s.busy), unfollowedHeader}} {
 		if r := askSocket(t, s.dial("/cometd", headers...), "1", "/a", s.busy.clientID()); !r.Successful {
@@ -196,7 +196,7 @@ func scriptWaitingHandshake(t *testing.T) (s *scriptedSocket, free func()) {
 	t.Parallel()
 	testenv.NeedRealTime(t) // A place ends by itself at its deadline.
 	s = scriptSocket(t, crowdConfig(), "")
-	free = occupy(t, &backendOf(s.testBalancer.comet(s.first)).handshakes)
+	free = occupy(t, &resourcesOf(s.testBalancer.comet(s.first)).handshakes)
 	s.client.Write(clientFrame(socketHandshake))
 	s.until("the handshake waits", func() bool { return s.admission.waiting.Load() == 1 })
 	return s, free
@@ -228,7 +228,7 @@ func TestCometGetsACloseFrameInPlaceOfARefusedHandshake(t *testing.T) {
 	cfg := crowdConfig()
 	cfg.HandshakeWait = 50 * time.Millisecond
 	s := scriptSocket(t, cfg, "")
-	occupy(t, &backendOf(s.testBalancer.comet(s.first)).handshakes)
+	occupy(t, &resourcesOf(s.testBalancer.comet(s.first)).handshakes)
 	s.client.Write(clientFrame(socketHandshake))
 	s.comet.SetReadDeadline(time.Now().Add(time.Minute))
 	got, _ := io.ReadAll(s.comet)
@@ -251,7 +251,7 @@ func (r *testBalancer) expectHandshakePlaces(when string, want int) {
 	r.t.Helper()
 	got := 0
 	for _, c := range r.fleet.Snapshot().Comets {
-		got += backendOf(c).handshakes.Status().Held
+		got += resourcesOf(c).handshakes.Status().Held
 	}
 	if got != want {
 		r.t.Errorf("%s, handshakes hold %d places, want %d", when, got, want)
@@ -273,7 +273,7 @@ func withHeldSocket(t *testing.T, test func(*testing.T, *heldSocket)) {
 		s.upgrades = make(chan net.Conn, 1)
 		s.first = newFakeComet(t, "a", rawSocket(s.upgrades))
 		s.testBalancer = startWithComets(t, crowdConfig(), s.first)
-		s.limiter = &backendOf(s.testBalancer.comet(s.first)).handshakes
+		s.limiter = &resourcesOf(s.testBalancer.comet(s.first)).handshakes
 		s.free = occupy(t, s.limiter)
 		s.admission.expectReturns(1)
 		s.client, s.received, _ = s.rawUpgrade("/cometd", "", string(clientFrame(socketHandshake)))

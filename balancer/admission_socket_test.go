@@ -121,7 +121,7 @@ func TestWaitingUpgradesLeaveADrainingComet(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		busy := newFakeComet(t, "busy", echoSocket)
 		b := startWithComets(t, crowdConfig(), busy, newFakeComet(t, "other", echoSocket))
-		at := backendOf(b.comet(busy))
+		at := resourcesOf(b.comet(busy))
 		occupy(t, &at.upgrades)
 		occupy(t, &at.cookieUpgrades)
 		plain := at.upgrades.Reserve(1)

@@ -485,7 +485,7 @@ func TestPollsOfABusyAddressWait(t *testing.T) {
 		if r := b.post(connectBody("1", "x")).one(t); r.failed() {
 			t.Errorf("a poll: %+v", r)
 		}
-		b.until("no room is taken", func() bool { return backendOf(b.comet(a)).permits.Conns() == 0 })
+		b.until("no room is taken", func() bool { return resourcesOf(b.comet(a)).permits.Conns() == 0 })
 	})
 }
 

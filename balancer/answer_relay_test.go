@@ -50,7 +50,7 @@ func (r *testBalancer) waitUntilIdle(a *fakeComet) {
 	r.t.Helper()
 	c := r.comet(a)
 	r.until("nothing is left", func() bool {
-		return backendOf(c).pool.NumConns() == backendOf(c).pool.NumIdle() && c.Load.Busy.Load() == 0 && r.clients.len() == 0
+		return resourcesOf(c).pool.NumConns() == resourcesOf(c).pool.NumIdle() && c.Load.Busy.Load() == 0 && r.clients.len() == 0
 	})
 }
 

@@ -61,7 +61,7 @@ func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, 
 			return permit.Permit{}, fail
 		}
 	}
-	to := backendOf(c)
+	to := resourcesOf(c)
 	if p, ok := to.permits.TryAcquire(use); ok {
 		return p, nil
 	}
@@ -86,7 +86,7 @@ func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, 
 	case queueClientGone:
 		return ended(how, upstream.ClientGone, upstream.ErrInterrupted)
 	case queueStopping:
-		return ended(how, upstream.Released, upstream.ErrInterrupted)
+		return ended(how, upstream.PollEnded, upstream.ErrInterrupted)
 	case queueCometDown:
 		return ended(how, upstream.QueueDown, upstream.ErrInterrupted)
 	}
@@ -117,7 +117,7 @@ func (b *Balancer) waitInQueue(rq *request, c *fleet.Comet, w *permit.Waiter) (p
 	case <-stopping:
 		end = queueStopping
 	}
-	p, granted := backendOf(c).permits.Dequeue(w)
+	p, granted := resourcesOf(c).permits.Dequeue(w)
 	switch {
 	case !granted:
 		return permit.Permit{}, end

@@ -41,7 +41,7 @@ func TestQueueForAComet(t *testing.T) {
 				}
 			})
 			b.until("it is there, or queues", func() bool {
-				return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
+				return resourcesOf(c).permits.InUse(permit.Request) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
 			})
 		}
 		b.untilState(a.fakeComet, lifecycle.Full)
@@ -72,7 +72,7 @@ func TestQueueForAComet(t *testing.T) {
 		if n := b.scrape("queue_seconds"); n != 3 {
 			t.Errorf("%v times were taken", n)
 		}
-		if n := backendOf(c).permits.Conns(); n != 0 {
+		if n := resourcesOf(c).permits.Conns(); n != 0 {
 			t.Errorf("%d slots are taken", n)
 		}
 	})
@@ -87,7 +87,7 @@ func TestHandshakeAvoidsAFullComet(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.Comet.MaxConns = 1
 		b := runBalancer(t, cfg, gossipOf(a.fakeComet, other.fakeComet))
-		s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
 		cookie := sticky.NewCookie(b.comet(a.fakeComet).NameTag)
 		got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie)
 		if got.header.Get("Served-By") != "b" || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other.fakeComet).NameTag)) {
@@ -97,11 +97,11 @@ func TestHandshakeAvoidsAFullComet(t *testing.T) {
 			t.Errorf("%v went aside", n)
 		}
 		// With nowhere else to go it waits like all the rest.
-		s2, _ := backendOf(b.comet(other.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s2, _ := resourcesOf(b.comet(other.fakeComet)).permits.TryAcquire(permit.Tunnel)
 		done := make(chan *httpResult)
 		go func() { done <- b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie) }()
 		b.until("it queues", func() bool {
-			return backendOf(b.comet(a.fakeComet)).permits.Waiters()+backendOf(b.comet(other.fakeComet)).permits.Waiters() == 1
+			return resourcesOf(b.comet(a.fakeComet)).permits.Waiters()+resourcesOf(b.comet(other.fakeComet)).permits.Waiters() == 1
 		})
 		s.Release()
 		s2.Release()
@@ -120,7 +120,7 @@ func TestQueueTimeIsOver(t *testing.T) {
 		cfg.Origins = []string{"https://page.example"}
 		cfg.Limits.Comet.MaxConns, cfg.Limits.QueueTime = 1, 20*time.Millisecond
 		b := runBalancer(t, cfg, gossipOf(a.fakeComet))
-		s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
 		defer s.Release()
 		session := a.clientID()
 		batch := fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%[1]q,"data":1},{"id":"c","channel":"/meta/connect","clientId":%[1]q,"connectionType":"long-polling"}]`, session)
@@ -172,9 +172,9 @@ func TestQueueEnds(t *testing.T) {
 		c := b.comet(a.fakeComet)
 		queueing := func(n int64) {
 			t.Helper()
-			b.until(fmt.Sprint(n, " queue"), func() bool { return backendOf(c).permits.Waiters() == n })
+			b.until(fmt.Sprint(n, " queue"), func() bool { return resourcesOf(c).permits.Waiters() == n })
 		}
-		s, _ := backendOf(c).permits.TryAcquire(permit.Poll)
+		s, _ := resourcesOf(c).permits.TryAcquire(permit.Poll)
 		if testenv.Linux { // Elsewhere, the balancer does not notice a hang-up.
 			conn := b.connection()
 			postRaw(t, conn, connectBody("1", a.clientID()))
@@ -231,14 +231,14 @@ func TestQueueAfterReload(t *testing.T) {
 		for i := range 2 {
 			wg.Go(func() { b.post(publishBody(fmt.Sprint(i), "x")) })
 			b.until("it is there, or queues", func() bool {
-				return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
+				return resourcesOf(c).permits.InUse(permit.Request) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
 			})
 		}
 		cfg.Limits.Comet.MaxWaiting = 2
 		if _, _, err := b.Reload(cfg); err != nil {
 			t.Fatal(err)
 		}
-		b.until("both are there", func() bool { return backendOf(c).permits.InUse(permit.Request) == 2 })
+		b.until("both are there", func() bool { return resourcesOf(c).permits.InUse(permit.Request) == 2 })
 		for range 2 {
 			<-a.came
 			a.answer <- struct{}{}
@@ -259,7 +259,7 @@ func TestQueueEndsAsRoomComes(t *testing.T) {
 
 func testQueueEndsAsRoomComes(t *testing.T, end queueResult, b *Balancer, v *upstream.HangupWatcher) {
 	g := permit.NewLimiter(func() *permit.Limits { return &permit.Limits{MaxHeld: 1, MaxQueue: 1} })
-	c := &fleet.Comet{Backend: &backend{permits: g}}
+	c := &fleet.Comet{Resources: &cometResources{permits: g}}
 	ends := map[queueResult]int{}
 	for n := 0; ends[end] == 0 || ends[queueGranted] == 0; n++ {
 		if n == 1000 {

@@ -96,7 +96,7 @@ func TestAuthenticatedConnectionsAreNotShared(t *testing.T) {
 					conn.Close()
 				}
 				r.until("only shared connections are left", func() bool {
-					return backendOf(r.comet(a)).pool.NumConns()+backendOf(r.comet(b)).pool.NumConns() <= 2*cfg.Limits.MaxIdle
+					return resourcesOf(r.comet(a)).pool.NumConns()+resourcesOf(r.comet(b)).pool.NumConns() <= 2*cfg.Limits.MaxIdle
 				})
 			})
 		})
@@ -127,7 +127,7 @@ func TestAuthenticatedConnectionsCountTowardsTheLimit(t *testing.T) {
 		logInOn(t, ann, "ann")
 		logInOn(t, bob, "bob")
 		wantUser(t, r.connection(), rawRequest(connectBody("1", "session")), "", "")
-		if got := backendOf(r.comet(a)).pool.NumConns(); got > 2 {
+		if got := resourcesOf(r.comet(a)).pool.NumConns(); got > 2 {
 			t.Errorf("%d connections to the server, want at most 2", got)
 		}
 		wantUser(t, bob, browserRequest, "", "bob")
@@ -149,7 +149,7 @@ func TestConnectionLoginSurvivesPausesAndSlowUploads(t *testing.T) {
 		time.Sleep(3 * cfg.Limits.MaxIdleTime)
 		wantUser(t, conn, browserRequest, "NTLM ann", "ann")
 		conn.Close()
-		r.until("the server connection is closed", func() bool { return backendOf(r.comet(a)).pool.NumConns() == 0 })
+		r.until("the server connection is closed", func() bool { return resourcesOf(r.comet(a)).pool.NumConns() == 0 })
 	})
 }
 
@@ -171,7 +171,7 @@ func TestDrainDoesNotAuthenticateASharedConnection(t *testing.T) {
 		conn.Close()
 		r.until("the disconnect has followed the poll", func() bool { return a.requests() == 2 })
 		time.Sleep(100 * time.Millisecond)
-		if got := backendOf(r.comet(a)).pool.NumConns(); got != 0 {
+		if got := resourcesOf(r.comet(a)).pool.NumConns(); got != 0 {
 			t.Errorf("%d connections with the user's credentials are still open, want 0", got)
 		}
 	})
@@ -186,7 +186,7 @@ func TestReservedConnectionClosesWhenItsClientChangesServer(t *testing.T) {
 		for _, server := range []*fakeComet{a, b} {
 			wantUser(t, conn, withHeaderLine(rawRequest(connectBody("1", server.name)), r.cookieOf(server)), "NTLM hello", "")
 		}
-		if atA, atB := backendOf(r.comet(a)).pool.NumConns(), backendOf(r.comet(b)).pool.NumConns(); atA != 0 || atB != 1 {
+		if atA, atB := resourcesOf(r.comet(a)).pool.NumConns(), resourcesOf(r.comet(b)).pool.NumConns(); atA != 0 || atB != 1 {
 			t.Errorf("%d connections to the old server and %d to the new one, want 0 and 1", atA, atB)
 		}
 	})

@@ -62,16 +62,16 @@ func defaultMaxConns() int {
 	return max(files-spareFiles, files/2) / 2
 }
 
-// connSlot is one connection's share of the limit. It counts its holders and is released by the last.
+// connSlot is one connection's share of the limit. It counts its holders and is freed by the last.
 type connSlot struct {
 	limiter *connLimiter
 	auth    atomic.Pointer[connAuth] // nil unless the client has sent NTLM or Negotiate credentials
 	refs    atomic.Int32
 	id      uint32        // tells recent connections apart
 	tarpit  tarpit.Client // tarpit state of the connection's client
-	// released is set when the slot was given to another connection while this one is still open.
+	// isFreed is set when the slot was given to another connection while this one is still open.
 	// This one then ends with its next answer.
-	released atomic.Bool
+	isFreed atomic.Bool
 
 	// Guarded by connLimiter.mu.
 	ip netip.Addr
@@ -121,18 +121,18 @@ func (s *connSlot) retain() *connSlot {
 	return s
 }
 
-// release removes a holder. Each must call it once.
-func (s *connSlot) release() {
+// free removes a holder. Each must call it once.
+func (s *connSlot) free() {
 	if s == nil || s.refs.Add(-1) != 0 {
 		return
 	}
 	s.auth.Load().close()
-	s.forceRelease()
+	s.forceFree()
 }
 
-// forceRelease releases the slot unless it already was.
-func (s *connSlot) forceRelease() {
-	if s == nil || s.released.Swap(true) {
+// forceFree frees the slot unless it already was.
+func (s *connSlot) forceFree() {
+	if s == nil || s.isFreed.Swap(true) {
 		return
 	}
 	s.limiter.mu.Lock()
@@ -150,7 +150,7 @@ func (s *connSlot) setAddress(ip netip.Addr, perIP int) bool {
 	l := s.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.released.Load() {
+	if s.isFreed.Load() {
 		return true // it was evicted, and is no longer counted
 	}
 	if perIP > 0 && l.byIP[ip] >= perIP {
@@ -348,7 +348,7 @@ func (h *handshakingConns) evict(kind evictionClass, n int) int {
 	h.mu.Unlock()
 	for _, c := range stalled {
 		c.tcpConn.Close()
-		c.slot.forceRelease() // the new connection cannot wait for the handshake to fail
+		c.slot.forceFree() // the new connection cannot wait for the handshake to fail
 	}
 	return len(stalled)
 }

@@ -221,7 +221,7 @@ func testProxyOut(t *testing.T, version upstream.ProxyVersion, secure bool) {
 			}
 		}
 	}
-	up := backendOf(b.comet(a)).pool
+	up := resourcesOf(b.comet(a)).pool
 	if n := up.NumConns(); n != 2 {
 		t.Errorf("%d connections for two clients", n)
 	}

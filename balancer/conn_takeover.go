@@ -13,7 +13,7 @@ import (
 // hijackTimeout is how soon fasthttp must hand over a hijacked connection. It never hands over one that breaks at that moment.
 const hijackTimeout = 10 * time.Second
 
-// takeOverConn ends an upgrade without a response of the HTTP server. When that has let go of the connection, either start is
+// takeOverConn ends an upgrade without a response of the frontend. When that has let go of the connection, either start is
 // called with the bytes that the client has sent after its request, or abandon.
 func takeOverConn(ctx *fasthttp.RequestCtx, start func(early []byte), abandon func()) {
 	if c := clientConnOf(ctx.Conn()); c != nil {

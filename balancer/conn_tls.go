@@ -18,7 +18,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
-// clientTLS is a client's TLS state. It moves with the connection between the server and the event loops.
+// clientTLS is a client's TLS state. It moves with the connection between the frontend and the event loops.
 type clientTLS struct {
 	*eventloop.TLS
 	panics  *panicReporter
@@ -26,7 +26,7 @@ type clientTLS struct {
 	version uint16 // as package tls numbers them
 }
 
-// tlsConn is a client's TLS connection while the server has it. The balancer's state for it is in raw.
+// tlsConn is a client's TLS connection while the frontend has it. The balancer's state for it is in raw.
 type tlsConn struct {
 	*clientTLS
 	raw *clientConn

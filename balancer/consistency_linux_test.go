@@ -44,7 +44,7 @@ func TestConsistencyCheck(t *testing.T) {
 			b.fast.parked.Add(1)
 			return func() { b.fast.parked.Add(-1) }
 		},
-		"server does not hold": func() func() {
+		"frontend does not hold": func() func() {
 			stray := &clientConn{slot: &connSlot{}}
 			b.clients.add(stray)
 			return func() { b.clients.remove(stray) }

@@ -268,7 +268,7 @@ func TestBoundHandshakeWaitsForItsServer(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
 		b := startWithComets(t, cfg, a, c)
-		full, _ := backendOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
 		defer full.Release()
 		for range 2 { // it turns out to be full, and is known to be
 			if got := b.post(handshakeBody, b.affinityOf(a)).one(t); !got.advises("handshake") {

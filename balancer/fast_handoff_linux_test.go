@@ -13,14 +13,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/valyala/fasthttp"
+	"golang.org/x/sys/unix"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/valyala/fasthttp"
-	"golang.org/x/sys/unix"
 )
 
 // A handoff that the server never takes over releases its permit and its comet connection, once.
@@ -31,14 +32,14 @@ func TestHandoffReleasesPriorAttempt(t *testing.T) {
 		w := connOf(t, p)
 		room, _ := g.TryAcquire(permit.Poll)
 		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w}}
-		v.releasePriorAttempt()
-		v.releasePriorAttempt()
+		v.freePriorAttempt()
+		v.freePriorAttempt()
 		if n := g.Conns(); n != 0 || p.NumConns() != 0 {
 			t.Errorf("%d use the comet, %d connections", n, p.NumConns())
 		}
 		room, _ = g.TryAcquire(permit.Poll)
 		v = &handoff{prior: &priorAttempt{permit: room}} // it failed
-		v.releasePriorAttempt()
+		v.freePriorAttempt()
 		if n := g.Conns(); n != 0 {
 			t.Errorf("%d use the comet", n)
 		}
@@ -145,7 +146,7 @@ func testLeftWithoutFiles(t *testing.T) {
 	if got := ask(publishBody("3", "x")); got != "[]" {
 		t.Errorf("afterwards a publish is answered %q", got)
 	}
-	if n := backendOf(b.comet(a)).permits.Conns(); n != 0 {
+	if n := resourcesOf(b.comet(a)).permits.Conns(); n != 0 {
 		t.Errorf("%d connections are in use", n)
 	}
 }

@@ -71,7 +71,7 @@ func TestFastPathIdleCometConnections(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.MaxIdleTime, cfg.CheckInterval = c.limit, time.Hour
 		b := startWithComets(t, cfg, a)
-		up := backendOf(b.comet(a)).pool
+		up := resourcesOf(b.comet(a)).pool
 		b.post(publishBody("1", "x"))
 		if b.fastAnswers() != 1 {
 			t.Fatalf("%s: not by the lane", c.what)
@@ -160,7 +160,7 @@ func TestFastPathHoldsPolls(t *testing.T) {
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	postRaw(t, conn, connectBody("1", "x"))
 	b.until("it is held", func() bool {
-		return held.Load() == 1 && c.Load.Held.Load() == 1 && backendOf(c).permits.InUse(permit.Poll) == 1
+		return held.Load() == 1 && c.Load.Held.Load() == 1 && resourcesOf(c).permits.InUse(permit.Poll) == 1
 	})
 	waits := make(chan time.Duration, len(b.fast.loops))
 	b.fast.postToLoops(func(l *fastLoop) {
@@ -181,12 +181,12 @@ func TestFastPathHoldsPolls(t *testing.T) {
 	if res, _ := httpAnswer(t, bufio.NewReader(conn)); res.StatusCode != 200 || held.Load() != 1 {
 		t.Errorf("answered %d, sent %d times", res.StatusCode, held.Load())
 	}
-	b.until("it is over", func() bool { return c.Load.Held.Load() == 0 && backendOf(c).permits.Conns() == 0 })
+	b.until("it is over", func() bool { return c.Load.Held.Load() == 0 && resourcesOf(c).permits.Conns() == 0 })
 	postRaw(t, conn, connectBody("2", "x"))
 	b.until("the next is held", func() bool { return c.Load.Held.Load() == 1 })
 	conn.Close()
 	b.until("its client is gone", func() bool { return c.Load.Held.Load() == 0 && c.Load.Busy.Load() == 0 })
-	if n := backendOf(c).permits.Conns(); n != 0 {
+	if n := resourcesOf(c).permits.Conns(); n != 0 {
 		t.Errorf("%d connections are in use", n)
 	}
 }
@@ -233,7 +233,7 @@ func TestFastPathStops(t *testing.T) {
 	stopped := make(chan struct{})
 	go func() { b.stop(); close(stopped) }()
 	res, body := httpAnswer(t, bufio.NewReader(polls))
-	if took := time.Since(began); strings.Contains(body, "advice") || !strings.Contains(body, `"successful":true`) || took > testenv.Bound(2*upstream.ReleaseTime) {
+	if took := time.Since(began); strings.Contains(body, "advice") || !strings.Contains(body, `"successful":true`) || took > testenv.Bound(2*upstream.PollEndTime) {
 		t.Errorf("the poll is answered %d %q after %v", res.StatusCode, body, took)
 	}
 	close(release)
@@ -404,7 +404,7 @@ func TestFastPathMakesRoom(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(20 * time.Second))
 		postRaw(t, conn, publishBody(fmt.Sprint(i), "x"))
 		httpAnswer(t, bufio.NewReader(conn))
-		b.until("one connection to the comet is left", func() bool { return backendOf(b.comet(a)).pool.NumConns() <= 1 })
+		b.until("one connection to the comet is left", func() bool { return resourcesOf(b.comet(a)).pool.NumConns() <= 1 })
 	}
 }
 

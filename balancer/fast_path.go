@@ -52,7 +52,7 @@ func (fp *fastPath) waitForWorkers() {
 	}
 }
 
-// adoptConn takes over an accepted connection. If it returns false, the server must serve the connection.
+// adoptConn takes over an accepted connection. If it returns false, the frontend must serve the connection.
 func (fp *fastPath) adoptConn(accepted net.Conn) bool {
 	c := clientConnOf(accepted)
 	if fp == nil || c == nil || c.readyDuringShutdown.Load() {
@@ -61,7 +61,7 @@ func (fp *fastPath) adoptConn(accepted net.Conn) bool {
 	return fp.nextLoop().adoptConn(c.toClientSocket(), false, nil)
 }
 
-// clientSocket is the connection of a client on its way between the server and an event loop.
+// clientSocket is the connection of a client on its way between the frontend and an event loop.
 type clientSocket struct {
 	eventloop.Conn
 	slot        *connSlot
@@ -170,23 +170,23 @@ func (fp *fastPath) closeAfterNextAnswer() {
 	})
 }
 
-// releasePolls is the fast path's counterpart of [upstream.Pool.ReleasePolls].
-func (fp *fastPath) releasePolls(most int) (n int) {
+// endPollsForStop is the fast path's counterpart of [upstream.Pool.EndPollsForStop].
+func (fp *fastPath) endPollsForStop(most int) (n int) {
 	if fp == nil {
 		return 0
 	}
-	released := make(chan int, 1)
+	ended := make(chan int, 1)
 	for _, l := range fp.loops {
-		if n < most && l.events.Post(func() { released <- l.releasePolls(most - n) }) {
-			n += <-released
+		if n < most && l.events.Post(func() { ended <- l.endPollsForStop(most - n) }) {
+			n += <-ended
 		}
 	}
 	return n
 }
 
-func (l *fastLoop) releasePolls(most int) (n int) {
+func (l *fastLoop) endPollsForStop(most int) (n int) {
 	for _, p := range l.pools {
-		n += p.ReleasePolls(most - n)
+		n += p.EndPollsForStop(most - n)
 	}
 	return n
 }

@@ -12,7 +12,7 @@ func (c *fastConn) handOverHandshake(data []byte) {
 	l := c.loop
 	isPlain := !l.rq.out.Held && !headers.AuthenticatesConnection(&l.header)
 	if !isPlain || !l.b.needsOnlyPlace(c.slot) {
-		c.handToServer(exitHandshake, &handoff{unread: cloneExact(data)})
+		c.handToHandler(exitHandshake, &handoff{unread: cloneExact(data)})
 		return
 	}
 	c.awaitPlace(&parkedRequest{waitState: waitState{arrived: l.events.Now()}, request: cloneExact(data)})
@@ -29,7 +29,7 @@ func (c *fastConn) awaitPlace(p *parkedRequest) {
 		b.reservePlace(&p.waitState, &rq.RoutingKeys, d)
 	}
 	if !p.place.IsWaiting() {
-		c.handToServer(exitHandshake, p.toHandoff())
+		c.handToHandler(exitHandshake, p.toHandoff())
 		return
 	}
 	p.aged = true

@@ -37,7 +37,7 @@ func (r *testBalancer) awaitQueue(survivor *fakeComet, exit string) {
 	r.t.Helper()
 	var s concurrency.Status
 	r.until("all have reserved a place", func() bool {
-		s = backendOf(r.comet(survivor)).handshakes.Status()
+		s = resourcesOf(r.comet(survivor)).handshakes.Status()
 		return s.Waiting > 0 && s.Waiting+survivor.requests() == returningClients && int(r.fast.parked.Load()) == s.Waiting
 	})
 	if got := int(r.scrape("lane_exits_total", "reason="+exit)); got > returningClients-s.Waiting {
@@ -62,14 +62,14 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 	for i, conn := range conns {
 		readReply(t, conn)
 		if i == last { // it must be among those that wait
-			b.until("there is a queue", func() bool { return backendOf(b.comet(survivor)).handshakes.Status().Waiting > 0 })
+			b.until("there is a queue", func() bool { return resourcesOf(b.comet(survivor)).handshakes.Status().Waiting > 0 })
 		}
 		writeSocket(t, conn, "3", "/meta/handshake", "")
 	}
 	b.awaitQueue(survivor, "moved")
 	conns[last].Close()
 	b.until("the one that has left is forgotten", func() bool {
-		return backendOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last
+		return resourcesOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last
 	})
 	open()
 	for _, conn := range conns[:last] {

@@ -184,7 +184,7 @@ func TestExclusiveListenerIsBareOnlyWithoutTLS(t *testing.T) {
 func TestUpgradeWhoseLoopEndsLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	b, _ := startWithHangingUpgrade(t)
-	at := backendOf(b.fleet.Snapshot().Comets[0])
+	at := resourcesOf(b.fleet.Snapshot().Comets[0])
 	b.inLoops(func(l *fastLoop) {
 		if w := l.poolFor(at.pool).First; w != nil {
 			w.Ready(&w.Sock, eventloop.Ended)

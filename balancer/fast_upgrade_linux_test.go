@@ -92,7 +92,7 @@ func TestUpgradeThatItsServerRefusesLeavesNothingBehind(t *testing.T) {
 	if res, body := httpAnswer(t, bufio.NewReader(client)); res.StatusCode != http.StatusUnauthorized || body != "log in\n" || server.requests() != 1 {
 		t.Errorf("got %d %q after %d requests, want the server's refusal after one", res.StatusCode, body, server.requests())
 	}
-	at := backendOf(b.comet(server))
+	at := resourcesOf(b.comet(server))
 	if places, busy, permits := at.upgrades.Status().Held, b.comet(server).Load.Busy.Load(), at.permits.Conns(); places != 0 || busy != 0 || permits != 0 {
 		t.Errorf("%d places, %d requests and %d permits are left, want none", places, busy, permits)
 	}

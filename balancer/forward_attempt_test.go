@@ -91,7 +91,7 @@ func TestAttemptAbortReason(t *testing.T) {
 			t.Errorf("the comet is down: %v", got)
 		}
 		b.stop()
-		if why(&publish) != none || why(&poll) != upstream.Released {
+		if why(&publish) != none || why(&poll) != upstream.PollEnded {
 			t.Errorf("the balancer stops: %v for a publish, %v for a poll", why(&publish), why(&poll))
 		}
 	})
@@ -133,8 +133,8 @@ func TestClientLeavesBetweenDials(t *testing.T) {
 		cfg.Limits.Redial = time.Hour
 		b := runBalancer(t, cfg, gossipOf(a))
 		var dials atomic.Int32
-		backendOf(b.comet(a)).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
-		backendOf(b.comet(a)).pool.Dial = func(upstream.Origin, time.Duration) (upstream.Opened, error) {
+		resourcesOf(b.comet(a)).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
+		resourcesOf(b.comet(a)).pool.Dial = func(upstream.Origin, time.Duration) (upstream.Opened, error) {
 			dials.Add(1)
 			return upstream.Opened{}, &net.OpError{Op: "dial", Err: timeoutError{}}
 		}
@@ -184,7 +184,7 @@ func TestCometOverTLSStandsStill(t *testing.T) {
 				b.untilState(a, lifecycle.Healthy)
 
 				// On a busy machine even the TCP connect can time out, which would make the comet unreachable.
-				pool := backendOf(b.comet(a)).pool
+				pool := resourcesOf(b.comet(a)).pool
 				dial := pool.Dial
 				pool.Dial = func(from upstream.Origin, timeout time.Duration) (upstream.Opened, error) {
 					for {
@@ -242,9 +242,9 @@ func TestHangingDialIsTriedAnew(t *testing.T) {
 				cfg.Limits.DialTimeout, cfg.Limits.Redial = 50*time.Millisecond, 50*time.Millisecond
 				b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
 				c, dials := b.comet(a), atomic.Int32{}
-				backendOf(c).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
-				dial := backendOf(c).pool.Dial
-				backendOf(c).pool.Dial = func(from upstream.Origin, d time.Duration) (upstream.Opened, error) {
+				resourcesOf(c).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
+				dial := resourcesOf(c).pool.Dial
+				resourcesOf(c).pool.Dial = func(from upstream.Origin, d time.Duration) (upstream.Opened, error) {
 					if dials.Add(1) > tc.hang {
 						return dial(from, time.Minute)
 					}
@@ -280,7 +280,7 @@ func TestLateHandshakeTellsItsAge(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Limits.Comet.MaxConns = 1
 		b, conn := v.run(cfg, gossipOf(a))
-		full, _ := backendOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
 		time.AfterFunc(delay, full.Release)
 		for range 2 {
 			io.WriteString(conn, rawRequest(handshakeBody))
@@ -344,7 +344,7 @@ func testClientOfAPollHangsUp(t *testing.T) (slowest time.Duration) {
 			}
 		}
 		b.until("the hang-up counted", func() bool { return metricValue(t, b.metrics.hangups) == float64(i+1) })
-		b.until("nobody left", func() bool { return b.clients.len() == 0 && backendOf(b.comet(c)).pool.NumConns() <= 1 })
+		b.until("nobody left", func() bool { return b.clients.len() == 0 && resourcesOf(b.comet(c)).pool.NumConns() <= 1 })
 		if held := metricValue(t, b.metrics.held); held != 0 {
 			t.Errorf("%v requests still wait", held)
 		}

@@ -260,12 +260,12 @@ func TestFaultsOnBothSides(t *testing.T) {
 			t.Logf("publishes by what their clients were told: %v, in fast %d", told, b.fastAnswers())
 			b.waitUntilSettled()
 			for _, c := range b.fleet.Snapshot().Comets {
-				backendOf(c).pool.CloseIdle()
-				b.fast.interruptRequests(backendOf(c).pool, upstream.Lost, false)
+				resourcesOf(c).pool.CloseIdle()
+				b.fast.interruptRequests(resourcesOf(c).pool, upstream.Lost, false)
 			}
 			b.until("connections to comets are closed", func() bool {
 				for _, c := range b.fleet.Snapshot().Comets {
-					if backendOf(c).pool.NumConns() > 0 {
+					if resourcesOf(c).pool.NumConns() > 0 {
 						return false
 					}
 				}
@@ -334,7 +334,7 @@ func (r *testBalancer) waitUntilSettled() {
 	})
 	r.until("nothing is under way", func() bool {
 		for _, c := range r.fleet.Snapshot().Comets {
-			g := backendOf(c).permits
+			g := resourcesOf(c).permits
 			if c.Load.Busy.Load() != 0 || c.Load.Held.Load() != 0 || g.Conns() != 0 || g.Waiters() != 0 {
 				return false
 			}

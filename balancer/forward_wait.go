@@ -128,7 +128,7 @@ func (c *clientConn) evictWaitingRequest() bool {
 	if w == nil {
 		return false
 	}
-	c.slot.forceRelease()
+	c.slot.forceFree()
 	close(w.evicted)
 	return true
 }

@@ -39,7 +39,7 @@ func addCertificate(t *testing.T, b *Balancer) {
 	files := b.conf().TLS
 	files.CertFiles, files.KeyFiles = []string{cert}, []string{key}
 	var err error
-	b.certs, err = newServerCerts(&files)
+	b.certs, err = newFrontendCerts(&files)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
@@ -177,7 +178,7 @@ func (s *scriptedSocket) loseComet() {
 func presumeDead(b *testBalancer) {
 	now := time.Now()
 	for _, c := range b.fleet.Snapshot().Comets {
-		p := &backendOf(c).prober
+		p := &resourcesOf(c).prober
 		p.mu.Lock()
 		p.latest = probeResult{outcome: probeDead, began: now, ended: now.Add(time.Hour)}
 		p.mu.Unlock()

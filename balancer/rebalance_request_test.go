@@ -72,7 +72,7 @@ func (p *countedPollers) hangUp() {
 	for _, conn := range p.conns {
 		conn.Close()
 	}
-	p.b.until("the polls have ended", func() bool { return backendOf(p.comet).permits.Conns() == 0 })
+	p.b.until("the polls have ended", func() bool { return resourcesOf(p.comet).permits.Conns() == 0 })
 }
 
 // A rebalancing wants to move half of the clients that it has counted.

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/loglimit"
-	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/zap"
 )
 
 // When this machine runs out of ports, descriptors or buffers, no comet is at fault, and existing sessions come first.
@@ -45,12 +46,12 @@ func (r *shortageReporter) report(lack shortage.Resource, fields ...zap.Field) {
 }
 
 // updatePortLimit tells a comet's pool and limiter how many ports there are. The range and the sources may change.
-func (b *Balancer) updatePortLimit(be *backend) {
+func (b *Balancer) updatePortLimit(res *cometResources) {
 	if b.live.connector.Host.Load() != nil {
 		return // the network is simulated
 	}
 	if n := b.countPorts(); n > 0 {
-		be.permits.SetPorts(be.pool.SetPortRange(n))
+		res.permits.SetPorts(res.pool.SetPortRange(n))
 	}
 }
 
@@ -66,25 +67,25 @@ var errNoRoom = errors.New("the remaining connections are reserved for existing 
 
 // hasRoomForSession reports whether a new session at c leaves the ports and files that existing ones need.
 func (b *Balancer) hasRoomForSession(c *fleet.Comet) bool {
-	be := backendOf(c)
-	return be.permits.HasPortForSession() && b.hasFilesForSession() && !be.pool.IsShort()
+	res := resourcesOf(c)
+	return res.permits.HasPortForSession() && b.hasFilesForSession() && !res.pool.IsShort()
 }
 
 // checkRoomForSession reports the shortage and returns a failure if there is no such room.
 func (b *Balancer) checkRoomForSession(c *fleet.Comet) *upstream.Failure {
-	be := backendOf(c)
+	res := resourcesOf(c)
 	switch {
 	case b.hasRoomForSession(c):
 		return nil
-	case !be.permits.HasPortForSession():
-		b.shortages.report(shortage.Ports, zap.String("comet", c.Name), zap.Int64("connections", be.permits.Conns()))
-		b.fleet.ReportFull(c, be.permits.Conns())
+	case !res.permits.HasPortForSession():
+		b.shortages.report(shortage.Ports, zap.String("comet", c.Name), zap.Int64("connections", res.permits.Conns()))
+		b.fleet.ReportFull(c, res.permits.Conns())
 	case !b.hasFilesForSession():
 		b.shortages.report(shortage.Files, zap.Int("connections", b.connLimiter.len()))
 	default:
 		return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
 	}
-	be.pool.NoteShortage() // or newcomers would take the places of polls that a broadcast has just ended
+	res.pool.NoteShortage() // or newcomers would take the places of polls that a broadcast has just ended
 	return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
 }
 
@@ -97,7 +98,7 @@ func (b *Balancer) hasFilesForSession() bool {
 	most := int64(b.connLimiter.defaultMax)
 	var busy int64
 	for _, c := range b.fleet.Snapshot().Comets {
-		busy += backendOf(c).permits.Conns()
+		busy += resourcesOf(c).permits.Conns()
 	}
 	return most == 0 || busy < most-min(most/10, maxSpareConns)
 }
@@ -112,8 +113,8 @@ func (b *Balancer) noteShortage(c *fleet.Comet, err error) (affected []*fleet.Co
 		affected = []*fleet.Comet{c.Current()}
 	}
 	for _, c := range affected {
-		backendOf(c).pool.NoteShortage()
-		b.fleet.ReportFull(c, backendOf(c).permits.Conns())
+		resourcesOf(c).pool.NoteShortage()
+		b.fleet.ReportFull(c, resourcesOf(c).permits.Conns())
 	}
 	return affected
 }
@@ -121,7 +122,7 @@ func (b *Balancer) noteShortage(c *fleet.Comet, err error) (affected []*fleet.Co
 // freeIdleConns closes idle connections to comets, for a request that cannot use them but needs what they occupy.
 func (b *Balancer) freeIdleConns(comets []*fleet.Comet) {
 	for _, c := range comets {
-		pool := backendOf(c).pool
+		pool := resourcesOf(c).pool
 		pool.FreeIdle()
 		if pool.IdleInLoops.Load() > 0 {
 			b.fast.closeIdleCometConn(pool)

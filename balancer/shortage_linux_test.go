@@ -39,7 +39,7 @@ func (r *testBalancer) occupy(c *fakeComet, n int) (release func()) {
 	r.t.Helper()
 	var taken []permit.Permit
 	for range n {
-		p, ok := backendOf(r.comet(c)).permits.TryAcquire(permit.Tunnel)
+		p, ok := resourcesOf(r.comet(c)).permits.TryAcquire(permit.Tunnel)
 		if !ok {
 			r.t.Fatalf("only %d of %d permits", len(taken), n)
 		}
@@ -58,7 +58,7 @@ func TestShortageKeepsPortsForSessions(t *testing.T) {
 	t.Parallel()
 	a := newFakeComet(t, "a", answerOK)
 	b := startWithPorts(t, a)
-	permits := backendOf(b.comet(a)).permits
+	permits := resourcesOf(b.comet(a)).permits
 	release := b.occupy(a, 18)
 	if got := b.post(handshakeBody); !strings.Contains(got.body, "503::no_comet") || b.scrape("shortages_total", "resource=ports") == 0 {
 		t.Errorf("a handshake at 90 %%: %s", got.body)

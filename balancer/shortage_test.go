@@ -87,8 +87,8 @@ func TestShortageOutlastsThePauseBetweenPolls(t *testing.T) {
 		a := v.comet("a", answerOK)
 		b, _ := v.run(DefaultConfig(), gossipOf(a))
 		c := b.comet(a)
-		backendOf(c).permits.SetPorts(1)
-		poll, _ := backendOf(c).permits.TryAcquire(permit.Poll)
+		resourcesOf(c).permits.SetPorts(1)
+		poll, _ := resourcesOf(c).permits.TryAcquire(permit.Poll)
 		for second, want := range []bool{false, false, true} {
 			if got := b.checkRoomForSession(c) == nil; got != want {
 				t.Errorf("room after %d s: %v", second, got)

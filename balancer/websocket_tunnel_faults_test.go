@@ -162,7 +162,7 @@ func testTunnelsUnderFaults(t *testing.T, way tunnelDriver) {
 			}
 			wg.Wait()
 			b.until("no tunnel is left", func() bool { return b.tunnels.Len() == 0 })
-			if n := backendOf(b.comet(a)).permits.Conns(); n != 0 {
+			if n := resourcesOf(b.comet(a)).permits.Conns(); n != 0 {
 				t.Errorf("%d connections are in use", n)
 			}
 			b.stop()

@@ -73,14 +73,14 @@ func testTunnel(t *testing.T, way tunnelDriver) {
 				t.Errorf("carried by %s", got)
 			}
 			b.until("five messages each way are counted", func() bool { return b.scrape("tunnel_messages_total") == float64(10*(i+1)) })
-			if b.tunnels.Len() != 1 || backendOf(b.comet(a)).tunnels.Len() != 1 || metricValue(t, b.metrics.tunnels) != 1 {
+			if b.tunnels.Len() != 1 || resourcesOf(b.comet(a)).tunnels.Len() != 1 || metricValue(t, b.metrics.tunnels) != 1 {
 				t.Error("the tunnel is not known")
 			}
 			conn.Close()
 			b.until("the tunnel has ended", func() bool {
-				return b.tunnels.Len() == 0 && backendOf(b.comet(a)).tunnels.Len() == 0 && b.clients.len() == 0 && metricValue(t, b.metrics.tunnels) == 0
+				return b.tunnels.Len() == 0 && resourcesOf(b.comet(a)).tunnels.Len() == 0 && b.clients.len() == 0 && metricValue(t, b.metrics.tunnels) == 0
 			})
-			b.until("its connection too", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 && b.comet(a).Load.Busy.Load() == 0 })
+			b.until("its connection too", func() bool { return resourcesOf(b.comet(a)).pool.NumConns() == 0 && b.comet(a).Load.Busy.Load() == 0 })
 		}
 	})
 }
@@ -90,9 +90,9 @@ func TestMessagesOfOnePiece(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		a, c := newFakeComet(t, "a", echoSocket), newFakeComet(t, "c", echoSocket)
 		b := startWithComets(t, quickConfig(), a, c)
-		backendOf(b.comet(a)).counts.tunnelMessages.Add(3)
-		backendOf(b.comet(a)).counts.tunnelMessages.Add(2)
-		backendOf(b.comet(c)).counts.tunnelMessages.Add(1)
+		resourcesOf(b.comet(a)).counts.tunnelMessages.Add(3)
+		resourcesOf(b.comet(a)).counts.tunnelMessages.Add(2)
+		resourcesOf(b.comet(c)).counts.tunnelMessages.Add(1)
 		if n := b.scrape("tunnel_messages_total", "comet="+b.comet(a).Name); n != 5 {
 			t.Errorf("%v messages", n)
 		}

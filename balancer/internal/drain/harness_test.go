@@ -98,8 +98,8 @@ func newFixture(tb testing.TB, configure func(*fixture)) *fixture {
 			c.NoteBayeux()
 			return healthcheck.OK, c.Tag, nil
 		},
-		NewBackend: func(_, _ *fleet.Comet) fleet.Backend { return fakeBackend{tunnel.NewSet()} },
-		Counts:     func(string) fleet.Counts { return noCounts{} }, Forget: func(string) {},
+		NewResources: func(_, _ *fleet.Comet) fleet.Resources { return fakeResources{tunnel.NewSet()} },
+		Counts:       func(string) fleet.Counts { return noCounts{} }, Forget: func(string) {},
 		OnDown: func(*fleet.Comet) {}, OnDrain: f.Begin, OnChange: func() {},
 	})
 	if err != nil {
@@ -131,7 +131,7 @@ func (f *fixture) Settings() Settings                       { return f.settings 
 func (f *fixture) Progress(string) Progress                 { return Progress{Moved: 7} }
 func (f *fixture) SharesSessions(*fleet.Comet) bool         { return f.sharesSessions }
 func (f *fixture) SessionsPerSecond(*fleet.Comet) float64   { return 1000 }
-func (f *fixture) Tunnels(c *fleet.Comet) *tunnel.Set       { return c.Backend.(fakeBackend).tunnels }
+func (f *fixture) Tunnels(c *fleet.Comet) *tunnel.Set       { return c.Resources.(fakeResources).tunnels }
 func (f *fixture) ClientOf(t tunnel.Closer) TunnelClient    { return t.(*fakeTunnel).client }
 func (f *fixture) CountMoved(_ *fleet.Comet, method Method) { f.locked(func() { f.moved[method]++ }) }
 
@@ -257,10 +257,10 @@ func closedOf(all []*fakeTunnel) (closed []*fakeTunnel) {
 	return closed
 }
 
-type fakeBackend struct{ tunnels *tunnel.Set }
+type fakeResources struct{ tunnels *tunnel.Set }
 
-func (fakeBackend) HasHeadroom() bool { return true }
-func (fakeBackend) AdmitWaiting()     {}
+func (fakeResources) HasHeadroom() bool { return true }
+func (fakeResources) AdmitWaiting()     {}
 
 type noCounts struct{}
 

@@ -77,8 +77,8 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	if h := &c.handshakes; h.counts.Total() != len(h.recent) || len(h.recent) > maxRecent {
 		wrong(c, "has %d recent handshakes, but counts %+v", len(h.recent), h.counts)
 	}
-	if c.Backend == nil || c.Load == nil || c.counts == nil {
-		wrong(c, "lacks its backend, its load or its counts")
+	if c.Resources == nil || c.Load == nil || c.counts == nil {
+		wrong(c, "lacks its resources, its load or its counts")
 	}
 }
 

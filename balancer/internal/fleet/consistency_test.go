@@ -64,10 +64,10 @@ func TestConsistencyCheck(t *testing.T) {
 				a.provenDead = true
 				return func() { a.provenDead = false }
 			}},
-			{"lacks its backend", func() func() {
-				was := a.Backend
-				a.Backend = nil
-				return func() { a.Backend = was }
+			{"lacks its resources", func() func() {
+				was := a.Resources
+				a.Resources = nil
+				return func() { a.Resources = was }
 			}},
 			{"tombstone, and is not gone", func() func() {
 				f.tombstones = append(f.tombstones, a)

@@ -194,7 +194,7 @@ func TestRestartInPlace(t *testing.T) {
 				if now == old || !now.Is(lifecycle.Healthy) || !old.Is(lifecycle.Gone) {
 					t.Errorf("now %s, the old %s", now.State(), old.State())
 				}
-				if kept := len(b.downs) == downs && now.Backend == old.Backend; kept != noticed {
+				if kept := len(b.downs) == downs && now.Resources == old.Resources; kept != noticed {
 					t.Errorf("connections kept: %v", kept)
 				}
 				if d := b.owner(1); d.Owner != old || d.Reason != ReasonOwnerDown {
@@ -247,7 +247,7 @@ func TestListedAndGossips(t *testing.T) {
 		if len(b.fleet.Snapshot().Comets) != 2 || a.Name != "comet-a" || !a.Gossips {
 			t.Fatalf("%+v", b.fleet.Status())
 		}
-		if !a.Is(lifecycle.Healthy) || a.Backend != old.Backend || a.Load != old.Load || len(b.downs) != 0 {
+		if !a.Is(lifecycle.Healthy) || a.Resources != old.Resources || a.Load != old.Load || len(b.downs) != 0 {
 			t.Error("its connections were not taken over")
 		}
 		if d := b.fleet.Route(&RoutingKeys{Cookie: sticky.NewCookie(old.NameTag)}); d.Comet != a {

@@ -14,7 +14,7 @@
 // loaded of two comets, or to the server that has its user's [Login].
 // Each [Decision] has a [Reason], which is the metric label.
 //
-// The fleet knows nothing of connections. Its owner keeps them in each comet's [Backend], which is
+// The fleet knows nothing of connections. Its owner keeps them in each comet's [Resources], which is
 // inherited by a successor at the same address.
 //
 // # Failures without proof
@@ -36,8 +36,8 @@
 //
 // # Locks
 //
-// Fleet.mu guards the comets and their states. [Config.NewBackend], [Config.Counts], [Config.Forget] and the
-// methods of [Backend] and [Counts] may be called with it held, and must not call the fleet. All other
+// Fleet.mu guards the comets and their states. [Config.NewResources], [Config.Counts], [Config.Forget] and the
+// methods of [Resources] and [Counts] may be called with it held, and must not call the fleet. All other
 // callbacks run after it is released. faultReports.mu guards one comet's fault reports. Routing takes no
 // lock.
 package fleet

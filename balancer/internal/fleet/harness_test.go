@@ -14,15 +14,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
-	"go.uber.org/zap"
 )
 
 // gossip is a membership that the test writes.
@@ -111,11 +112,11 @@ func newBench(t *testing.T, g *gossip, listed ...string) *testFleet {
 	b.settings.Store(testSettings(t, listed...))
 	cfg := Config{
 		Settings: b.settings.Load, Log: zap.NewNop(), Check: b.check,
-		NewBackend: func(_, old *Comet) Backend {
+		NewResources: func(_, old *Comet) Resources {
 			if old != nil {
-				return old.Backend
+				return old.Resources
 			}
-			return new(testBackend)
+			return new(testResources)
 		},
 		Counts: b.countsOf,
 		Forget: func(name string) {
@@ -177,11 +178,11 @@ func (b *testFleet) setList(entries ...string) {
 	b.reload(func(s *Settings) { s.Listed = testSettings(b.t, entries...).Listed })
 }
 
-// testBackend is that of a comet to which nobody connects.
-type testBackend struct{ full atomic.Bool }
+// testResources is that of a comet to which nobody connects.
+type testResources struct{ full atomic.Bool }
 
-func (to *testBackend) HasHeadroom() bool { return !to.full.Load() }
-func (*testBackend) AdmitWaiting()        {}
+func (to *testResources) HasHeadroom() bool { return !to.full.Load() }
+func (*testResources) AdmitWaiting()        {}
 
 // tally counts what happens to the comets of a name.
 type tally struct {

@@ -3,9 +3,10 @@ package fleet
 import (
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"go.uber.org/zap"
 )
 
 // denialTime is how long a denial stays in effect unless gossip confirms it.
@@ -54,7 +55,7 @@ func (f *Fleet) reopenIfRecovered(c *Comet) {
 		return
 	}
 	f.setDraining(c, lifecycle.CauseDenied, false)
-	if c.cond.Full && c.Backend.HasHeadroom() {
+	if c.cond.Full && c.Resources.HasHeadroom() {
 		f.applyEvent(c, lifecycle.EventRoom, lifecycle.CauseRoom)
 	}
 }

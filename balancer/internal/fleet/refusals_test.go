@@ -82,7 +82,7 @@ func TestFullUnderAnotherName(t *testing.T) {
 		g.setView()
 		close(g.synced)
 		synctest.Wait()
-		b.comet("a:80").Backend.(*testBackend).full.Store(true)
+		b.comet("a:80").Resources.(*testResources).full.Store(true)
 		b.fleet.ReportFull(b.comet("a:80"), 1)
 		b.silent("a:80") // no check ends meanwhile
 		g.setView(at("comet-a", "a", 1, cluster.Up))

@@ -121,8 +121,8 @@ func (c *Connector) retainAddress(hostPort string) *address {
 	return a
 }
 
-// releaseAddress undoes retainAddress. With its last pool, a name is forgotten and its lookup ends.
-func (c *Connector) releaseAddress(hostPort string) {
+// dropAddress undoes retainAddress. With its last pool, a name is forgotten and its lookup ends.
+func (c *Connector) dropAddress(hostPort string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a := c.addresses[hostPort]

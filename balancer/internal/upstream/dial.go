@@ -84,7 +84,7 @@ func dialBothFamilies(ctx context.Context, all []netip.AddrPort, dial dialFunc) 
 		}
 	}
 	if len(others) == 0 {
-		return dialInTurn(ctx, preferred, dial)
+		return dialInOrder(ctx, preferred, dial)
 	}
 	ctx, stopBoth := context.WithCancel(ctx)
 	defer stopBoth()
@@ -93,13 +93,13 @@ func dialBothFamilies(ctx context.Context, all []netip.AddrPort, dial dialFunc) 
 	fallback := make(chan net.Conn, 1) // gets nil if the other family fails
 	go func() {
 		<-headStart.Done()
-		conn, err := dialInTurn(ctx, others, dial)
+		conn, err := dialInOrder(ctx, others, dial)
 		if err == nil {
 			stopBoth()
 		}
 		fallback <- conn
 	}()
-	conn, err := dialInTurn(ctx, preferred, dial)
+	conn, err := dialInOrder(ctx, preferred, dial)
 	if err == nil {
 		stopBoth()
 		if spare := <-fallback; spare != nil {
@@ -114,8 +114,8 @@ func dialBothFamilies(ctx context.Context, all []netip.AddrPort, dial dialFunc) 
 	return nil, err
 }
 
-// dialInTurn dials one address after the other. If all fail, the error is that of the first.
-func dialInTurn(ctx context.Context, all []netip.AddrPort, dial dialFunc) (net.Conn, error) {
+// dialInOrder dials one address after the other. If all fail, the error is that of the first.
+func dialInOrder(ctx context.Context, all []netip.AddrPort, dial dialFunc) (net.Conn, error) {
 	var first error
 	for _, to := range all {
 		if err := ctx.Err(); err != nil {

@@ -45,9 +45,9 @@ const (
 	Timeout
 	// Down: the comet went down while its answer was awaited.
 	Down
-	// Released: a stop or a drain has ended a held poll, or a stop has kept it from being sent.
-	Released
-	// StillHeld: the balancer released a poll, but the comet still holds it.
+	// PollEnded: a stop or a drain has ended a held poll, or a stop has kept it from being sent.
+	PollEnded
+	// StillHeld: the balancer has half-closed a poll, but the comet still holds it.
 	StillHeld
 	// ClientBroke: the client broke off within its own request.
 	ClientBroke
@@ -81,7 +81,7 @@ var stageNames = [NumStages]string{
 	Answering:      "answering",
 	Timeout:        "timeout",
 	Down:           "down",
-	Released:       "released",
+	PollEnded:      "released",
 	StillHeld:      "kept",
 	ClientBroke:    "client",
 	ClientGone:     "gone",

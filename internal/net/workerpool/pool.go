@@ -147,7 +147,11 @@ func (p *Pool) removeWorker() {
 type Worker struct {
 	pool    *Pool
 	blocked bool
+	fail    func() // see Forbidding
 }
+
+// Forbidding returns a Worker for a test of code that must not wait. Its Blocking calls fail.
+func Forbidding(fail func()) *Worker { return &Worker{fail: fail} }
 
 func (p *Pool) runWorker() {
 	defer p.removeWorker()
@@ -177,7 +181,11 @@ func useStack(at int) byte {
 // begins meanwhile. Calling it again does nothing, nor does calling it on a nil Worker,
 // which stands for a goroutine outside of any pool.
 func (w *Worker) Blocking() {
-	if w != nil && !w.blocked {
+	switch {
+	case w == nil:
+	case w.fail != nil:
+		w.fail()
+	case !w.blocked:
 		w.blocked = true
 		w.pool.replaceBlocked()
 	}

@@ -15,12 +15,13 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
 
 // With a name server, requests reach the comets behind a name with their original Host, and none fails when the records
