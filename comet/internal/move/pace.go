@@ -38,8 +38,8 @@ func (p *Pace) HasRoom() bool {
 // Freed gets a token when HasRoom may have become true. It is for a single receiver.
 func (p *Pace) Freed() <-chan struct{} { return p.freed }
 
-// Turn is one move's place in a Pace. A nil *Turn is that of a move which somebody else paces.
-type Turn struct {
+// place is one move's part of a Pace. A nil *place is that of a move which somebody else paces.
+type place struct {
 	pace     *Pace
 	began    time.Time
 	halvings int // as at the beginning
@@ -50,46 +50,46 @@ type Turn struct {
 	hasEnded bool
 }
 
-// Begin counts a move, whether or not there is room. A nil *Pace returns nil.
-func (p *Pace) Begin() *Turn {
+// begin counts a move, whether or not there is room. A nil *Pace returns nil.
+func (p *Pace) begin() *place {
 	if p == nil {
 		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.underWay++
-	t := &Turn{pace: p, began: time.Now(), halvings: p.halvings, number: p.underWay}
-	t.overdue = time.AfterFunc(overdueTime, t.Fail)
-	return t
+	pl := &place{pace: p, began: time.Now(), halvings: p.halvings, number: p.underWay}
+	pl.overdue = time.AfterFunc(overdueTime, pl.fail)
+	return pl
 }
 
-// End frees the place of a move that costs no more work. Only the first call of End or Fail counts.
-func (t *Turn) End() { t.end(false) }
+// end frees the place of a move that costs no more work. Only the first call of end or fail counts.
+func (pl *place) end() { pl.free(false) }
 
-// Fail frees the place of a move that has met trouble.
-func (t *Turn) Fail() { t.end(true) }
+// fail frees the place of a move that has met trouble.
+func (pl *place) fail() { pl.free(true) }
 
-func (t *Turn) end(hasFailed bool) {
-	if t == nil {
+func (pl *place) free(hasFailed bool) {
+	if pl == nil {
 		return
 	}
-	p := t.pace
+	p := pl.pace
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t.hasEnded {
+	if pl.hasEnded {
 		return
 	}
-	isLimitInUse := 2*max(p.underWay, t.number) >= p.limit
+	isLimitInUse := 2*max(p.underWay, pl.number) >= p.limit
 	switch {
-	case t.halvings != p.halvings: // It began under a limit that has been corrected already.
+	case pl.halvings != p.halvings: // It began under a limit that has been corrected already.
 	case hasFailed:
 		p.limit = max(p.limit/2, minLimit)
 		p.halvings++
-	case isLimitInUse && time.Since(t.began) <= promptTime:
+	case isLimitInUse && time.Since(pl.began) <= promptTime:
 		p.limit = min(p.limit+1, maxLimit)
 	}
-	t.hasEnded = true
-	t.overdue.Stop()
+	pl.hasEnded = true
+	pl.overdue.Stop()
 	p.underWay--
 	select {
 	case p.freed <- struct{}{}:

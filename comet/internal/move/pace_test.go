@@ -7,39 +7,39 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func fillPace(p *Pace) (turns []*Turn) {
+func fillPace(p *Pace) (places []*place) {
 	for p.HasRoom() {
-		turns = append(turns, p.Begin())
+		places = append(places, p.begin())
 	}
-	return turns
+	return places
 }
 
 func TestPaceFollowsTheMoves(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		p := NewPace()
-		turns := fillPace(p)
+		places := fillPace(p)
 		for _, round := range []struct {
 			name     string
 			takes    time.Duration
-			end      func(*Turn)
+			end      func(*place)
 			wantNext int
 		}{
-			{"slow moves change nothing", 2500 * time.Millisecond, (*Turn).End, 16},
-			{"prompt moves allow more", time.Second, (*Turn).End, 32},
-			{"failures of one round count once", time.Second, (*Turn).Fail, 16},
-			{"moves that hang give way", 4 * time.Second, func(*Turn) {}, 8},
-			{"a few are always allowed", time.Second, (*Turn).Fail, 8},
+			{"slow moves change nothing", 2500 * time.Millisecond, (*place).end, 16},
+			{"prompt moves allow more", time.Second, (*place).end, 32},
+			{"failures of one round count once", time.Second, (*place).fail, 16},
+			{"moves that hang give way", 4 * time.Second, func(*place) {}, 8},
+			{"a few are always allowed", time.Second, (*place).fail, 8},
 		} {
 			time.Sleep(round.takes)
-			var next []*Turn
-			for _, turn := range turns {
-				round.end(turn)
+			var next []*place
+			for _, pl := range places {
+				round.end(pl)
 				next = append(next, fillPace(p)...)
 			}
-			turns = next
-			if len(turns) != round.wantNext {
-				t.Fatalf("%s: %d moves follow, want %d", round.name, len(turns), round.wantNext)
+			places = next
+			if len(places) != round.wantNext {
+				t.Fatalf("%s: %d moves follow, want %d", round.name, len(places), round.wantNext)
 			}
 		}
 	})
@@ -50,18 +50,18 @@ func TestPaceGrowsOnlyInUseAndUpToItsLimit(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		p := NewPace()
 		for range 1000 {
-			p.Begin().End()
+			p.begin().end()
 		}
-		turns := fillPace(p)
-		if len(turns) != firstLimit {
-			t.Fatalf("after single moves, %d may begin, want %d", len(turns), firstLimit)
+		places := fillPace(p)
+		if len(places) != firstLimit {
+			t.Fatalf("after single moves, %d may begin, want %d", len(places), firstLimit)
 		}
 		for range 1000 {
-			turns[0].End()
-			turns = append(turns[1:], fillPace(p)...)
+			places[0].end()
+			places = append(places[1:], fillPace(p)...)
 		}
-		if len(turns) != maxLimit {
-			t.Errorf("%d moves are under way, want %d", len(turns), maxLimit)
+		if len(places) != maxLimit {
+			t.Errorf("%d moves are under way, want %d", len(places), maxLimit)
 		}
 	})
 }
