@@ -8,11 +8,11 @@ import (
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
-// releaseAPIConnection makes a draining comet's response to a backend close its connection. A backend that reaches the comets
+// endAPIKeepAlive makes a draining comet's response to a backend close its connection. A backend that reaches the comets
 // through one address would otherwise stay with this comet, be refused again and again, and lose a request at the end.
 //
 // A proxy chooses a comet for each request, and a Bayeux client still needs this one, so both keep their connections.
-func (s *Server) releaseAPIConnection(ctx *fasthttp.RequestCtx) {
+func (s *Server) endAPIKeepAlive(ctx *fasthttp.RequestCtx) {
 	if !s.draining.Load() || ctx.Hijacked() {
 		return
 	}

@@ -55,7 +55,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c.upgraded != nil && s.hijackWebSocket(ctx, c) {
 		return
 	}
-	defer ctx.Response.ResetBody() // releases a large body, even if middleware panics
+	defer ctx.Response.ResetBody() // frees a large body, even if middleware panics
 	c.SetWriteDeadline(time.Now().Add(s.cfg.WriteTimeout))
 	c.copyHeader(&ctx.Response)
 	// A client that does not take its answer is treated as by fasthttp: its session stays.
@@ -101,9 +101,9 @@ func newHTTPConn(w http.ResponseWriter, r *http.Request) *httpConn {
 	if deadline, ok := r.Context().Deadline(); ok {
 		c.maxHold = max(0, time.Until(deadline)/2)
 	}
-	server, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
-	if server != nil && server.WriteTimeout > 0 && c.SetWriteDeadline(time.Time{}) != nil {
-		c.maxHold = min(c.maxHold, server.WriteTimeout/2)
+	httpServer, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
+	if httpServer != nil && httpServer.WriteTimeout > 0 && c.SetWriteDeadline(time.Time{}) != nil {
+		c.maxHold = min(c.maxHold, httpServer.WriteTimeout/2)
 	}
 	return c
 }

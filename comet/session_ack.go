@@ -83,10 +83,10 @@ func (s *session) confirmBatchLocked(a ack) (again bool) {
 	return s.mailbox.Unacknowledged()
 }
 
-// releaseBatchLocked releases the unacknowledged messages and the new ones as the next batch, and
+// dispatchBatchLocked dispatches the unacknowledged messages and the new ones as the next batch, and
 // returns how many they are. A client that refused an oversized WebSocket message would refuse the
 // same batch again, so its batch is put together anew.
-func (s *session) releaseBatchLocked(reply *bayeux.Reply, room int) (n int) {
+func (s *session) dispatchBatchLocked(reply *bayeux.Reply, room int) (n int) {
 	b := &s.mailbox
 	resent := b.Unacknowledged()
 	b.Rewind()

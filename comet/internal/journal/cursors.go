@@ -12,7 +12,7 @@ import (
 // each that has a serial. The zero value is empty.
 type Cursors struct {
 	byName map[string]*Cursor
-	behind []*Cursor // in the order of their turns
+	behind []*Cursor // in the order of their steps
 	// removedUnconfirmed is set if a removed cursor has brought entries that are not confirmed. Others may have skipped
 	// them, and those that are still queued may follow a lost answer.
 	removedUnconfirmed bool
@@ -117,28 +117,28 @@ func (cs *Cursors) Lapse(delivered uint64) {
 // Behind reports whether a cursor waits for a page.
 func (cs *Cursors) Behind() bool { return len(cs.behind) > 0 }
 
-// Turn is what a cursor that is behind needs next: its gap to be told if Gap is set, a position for Since if that is set,
-// or else the page after Position; but nothing if it Waits. A turn is ended by Fill, QueueGap, Skip or Stall. These do nothing if the cursor has
+// Step is what a cursor that is behind needs next: its gap to be told if Gap is set, a position for Since if that is set,
+// or else the page after Position; but nothing if it Waits. A step is ended by Fill, QueueGap, Skip or Stall. These do nothing if the cursor has
 // been removed or rewound meanwhile.
-type Turn struct {
+type Step struct {
 	Start
 	Cursor  *Cursor
 	Waits   bool // for a cursor that is stalled
 	version int
 }
 
-// Next begins a turn. There must be a cursor that is behind, and no other turn.
-func (cs *Cursors) Next() Turn {
+// Next begins a step. There must be a cursor that is behind, and no other step.
+func (cs *Cursors) Next() Step {
 	c := cs.behind[0]
 	cs.behind = append(slices.Delete(cs.behind, 0, 1), c)
 	first := c
 	for other := cs.blockerOf(c); other != nil; other = cs.blockerOf(c) {
 		c = other
 		if c.state == stalled {
-			return Turn{Cursor: first, Waits: true, version: first.version}
+			return Step{Cursor: first, Waits: true, version: first.version}
 		}
 	}
-	t := Turn{Start: Start{Mark: resume.Mark{Position: c.position}, Since: c.since}, Cursor: c, version: c.version}
+	t := Step{Start: Start{Mark: resume.Mark{Position: c.position}, Since: c.since}, Cursor: c, version: c.version}
 	if c.gapDue {
 		t.Mark = c.gap
 	}
@@ -160,7 +160,7 @@ func (cs *Cursors) blockerOf(c *Cursor) (lowest *Cursor) {
 	return lowest
 }
 
-func (t Turn) isCurrent() bool { return t.version == t.Cursor.version }
+func (t Step) isCurrent() bool { return t.version == t.Cursor.version }
 
 // Outcome is what became of a message that was meant for the mailbox.
 type Outcome uint8
@@ -173,9 +173,9 @@ const (
 )
 
 // Fill passes the indexes of a page's entries to put, and returns false if it runs out of room. The page follows the
-// turn's position, which for a turn with Since the caller has set. The cursor becomes live if it has reached head, which
+// step's position, which for a step with Since the caller has set. The cursor becomes live if it has reached head, which
 // must have been read under the lock that guards the cursors.
-func (cs *Cursors) Fill(t Turn, page Page, head uint64, put func(i int) Outcome) (complete bool) {
+func (cs *Cursors) Fill(t Step, page Page, head uint64, put func(i int) Outcome) (complete bool) {
 	c := t.Cursor
 	if !t.isCurrent() {
 		return true
@@ -212,8 +212,8 @@ func (cs *Cursors) alreadySent(e *Entry) bool {
 	})
 }
 
-// QueueGap calls put to queue the turn's gap, and returns false if there is no room.
-func (cs *Cursors) QueueGap(t Turn, put func() bool) bool {
+// QueueGap calls put to queue the step's gap, and returns false if there is no room.
+func (cs *Cursors) QueueGap(t Step, put func() bool) bool {
 	if c := t.Cursor; t.isCurrent() && c.gapDue {
 		if !put() {
 			return false
@@ -224,7 +224,7 @@ func (cs *Cursors) QueueGap(t Turn, put func() bool) bool {
 }
 
 // Skip makes the cursor go on from another position, after a gap. It reports whether it did.
-func (cs *Cursors) Skip(t Turn, to uint64, why resume.Reason) bool {
+func (cs *Cursors) Skip(t Step, to uint64, why resume.Reason) bool {
 	c := t.Cursor
 	if !t.isCurrent() {
 		return false
@@ -234,14 +234,14 @@ func (cs *Cursors) Skip(t Turn, to uint64, why resume.Reason) bool {
 	return true
 }
 
-// Stall takes the cursor out of the turns, until Retry.
-func (cs *Cursors) Stall(t Turn) {
+// Stall gives the cursor no more steps until Retry.
+func (cs *Cursors) Stall(t Step) {
 	if t.isCurrent() && t.Cursor.state == behind {
 		cs.setState(t.Cursor, stalled)
 	}
 }
 
-// Retry gives the stalled cursors their turns again.
+// Retry gives the stalled cursors their steps again.
 func (cs *Cursors) Retry() {
 	for _, c := range cs.byName {
 		if c.state == stalled {

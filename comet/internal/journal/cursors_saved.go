@@ -12,7 +12,7 @@ type SavedCursors struct {
 	RemovedUnconfirmed bool
 }
 
-// SavedCursor has the fields of a [Cursor] that outlast a turn.
+// SavedCursor has the fields of a [Cursor] that outlast a step.
 type SavedCursor struct {
 	Name           string
 	Replay         bool

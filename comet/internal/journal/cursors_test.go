@@ -34,14 +34,14 @@ func (s *subscriber) subscribe(name string, after uint64) {
 func (s *subscriber) catchUp() {
 	head := uint64(len(s.log))
 	for s.Behind() {
-		turn := s.Next()
+		step := s.Next()
 		page := Page{Through: head}
-		for _, e := range s.log[turn.Position:] {
-			if bayeux.Covers(turn.Cursor.Name, e.Channel) {
+		for _, e := range s.log[step.Position:] {
+			if bayeux.Covers(step.Cursor.Name, e.Channel) {
 				page.Entries = append(page.Entries, e)
 			}
 		}
-		s.Fill(turn, page, head, func(i int) Outcome {
+		s.Fill(step, page, head, func(i int) Outcome {
 			s.queued = append(s.queued, page.Entries[i].Position)
 			return Queued
 		})

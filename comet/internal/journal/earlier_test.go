@@ -168,7 +168,7 @@ func TestLastDoesNotBeginShortAfterAFailedRead(t *testing.T) {
 	l.add("/a", 1, 0)
 	l.add("/b", 5000, 0)
 	j := journalAt(l, l.span)
-	turn := Turn{Cursor: &Cursor{Name: "/a", last: Last{Count: 1, UpTo: l.span.End}}}
+	turn := Step{Cursor: &Cursor{Name: "/a", last: Last{Count: 1, UpTo: l.span.End}}}
 	all := func(string) bool { return true }
 	l.onRead = func() {
 		if l.reads == 2 {

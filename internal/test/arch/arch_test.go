@@ -18,6 +18,8 @@ type rule struct {
 	imports []string
 }
 
+var http = []string{"github.com/valyala/fasthttp", "net/http"}
+
 var rules = []rule{
 	{name: "the balancer does not know the comet", in: []string{"balancer"}, imports: []string{"comet", "cluster/oort"}},
 	{name: "the comet does not know the balancer", in: []string{"comet"}, imports: []string{"balancer"}},
@@ -34,6 +36,21 @@ var rules = []rule{
 		name:    "libraries read no flags, variables or settings files",
 		in:      []string{"balancer", "comet", "cluster", "bayeux"},
 		imports: []string{"internal/program/cli", "internal/program/startup", "github.com/spf13/pflag"},
+	},
+	{
+		name:    "drains read and write no request, response or frame",
+		in:      []string{"balancer/internal/drain"},
+		imports: slices.Concat(http, []string{"balancer/internal/upstream", "balancer/internal/headers", "balancer/internal/reply", "internal/net/wsframe"}),
+	},
+	{
+		name:    "the protocol of moves knows no request or socket",
+		in:      []string{"comet/internal/move"},
+		imports: slices.Concat(http, []string{"comet/internal/duplex", "comet/internal/park", "internal/net"}),
+	},
+	{
+		name:    "a WebSocket's I/O knows neither Bayeux nor sessions nor moves",
+		in:      []string{"comet/internal/duplex"},
+		imports: slices.Concat(http, []string{"bayeux", "comet/internal/mailbox", "comet/internal/move", "internal/web"}),
 	},
 	{name: "only the cluster gossips", except: []string{"cluster"}, imports: []string{"github.com/hashicorp/memberlist"}},
 	{name: "the client's WebSocket is the library's", in: []string{"bayeux/client"}, imports: []string{"internal/net/wsconn", "internal/net/wsframe"}},
@@ -111,6 +128,10 @@ func TestRules(t *testing.T) {
 		{"bayeux/client", "github.com/fasthttp/websocket", false},
 		{"bayeux/client", "internal/net/wsconn", true},
 		{"cmd/balancer/internal/demo", "comet", false},
+		{"balancer/internal/drain", "github.com/valyala/fasthttp", true},
+		{"balancer/internal/drain", "balancer/internal/fleet", false},
+		{"comet/internal/move", "internal/net/wsframe", true},
+		{"comet/internal/duplex", "bayeux", true},
 	} {
 		if got := slices.ContainsFunc(rules, func(r rule) bool { return r.forbids(c.pkg, c.imported) }); got != c.forbidden {
 			t.Errorf("%s imports %s: forbidden %v, want %v", c.pkg, c.imported, got, c.forbidden)

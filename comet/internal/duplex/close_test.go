@@ -1,0 +1,63 @@
+package duplex
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/net/wsframe"
+)
+
+func TestHowAConnectionEndsAfterItsCloseFrame(t *testing.T) {
+	t.Parallel()
+	const linger = 10 * time.Second
+	for name, c := range map[string]struct {
+		lingers, isAnswered bool
+		wantAfter           time.Duration
+		wantHandled         string
+	}{
+		"the client closes too":        {isAnswered: true},
+		"the client is silent":         {wantAfter: CloseGrace},
+		"the same while it lingers":    {lingers: true, wantAfter: linger, wantHandled: "x"},
+		"an answer ends the lingering": {lingers: true, isAnswered: true, wantHandled: "x"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, o *fakeOwner, client net.Conn) {
+				o.serve()
+				o.StartReading(nil)
+				if c.lingers {
+					o.Linger(linger)
+				}
+				o.Close(wsframe.Restart, "")
+				read(t, client, len(wsframe.CloseFrameWithReason(wsframe.Restart, "")))
+				sent := time.Now()
+				client.Write([]byte("x"))
+				o.state()
+				if c.isAnswered {
+					client.Close()
+				}
+				handled, closes := o.state()
+				for ; closes == 0 && time.Since(sent) < time.Minute; handled, closes = o.state() {
+					time.Sleep(100 * time.Millisecond)
+				}
+				if after := time.Since(sent); after != c.wantAfter || handled != c.wantHandled {
+					t.Errorf("it has ended after %v and the frames %q, want %v and %q", after, handled, c.wantAfter, c.wantHandled)
+				}
+				if !o.HasEnded() || o.HasClosedInOrder() != c.isAnswered {
+					t.Errorf("it has ended: %v, and in order: %v; want true and %v", o.HasEnded(), o.HasClosedInOrder(), c.isAnswered)
+				}
+			})
+		})
+	}
+}
+
+func TestClientThatDoesNotTakeTheCloseFrameIsNotWaitedFor(t *testing.T) {
+	run(t, func(t *testing.T, o *fakeOwner, _ net.Conn) {
+		o.StartReading(nil)
+		o.Close(wsframe.Restart, "")
+		time.Sleep(CloseGrace)
+		if _, closes := o.state(); closes != 1 || o.HasClosedInOrder() {
+			t.Errorf("got %d ends, in order: %v; want one that is not in order", closes, o.HasClosedInOrder())
+		}
+	})
+}
