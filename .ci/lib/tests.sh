@@ -7,16 +7,23 @@ go_test() { HALLEY_REQUIRE=$require go test -count=1 -vet=off "$@"; }
 # thoroughly ARGUMENT...: tests also wait for real timeouts and play all their rounds, and the balancer's use real sockets.
 thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
 
-# race ARGUMENT...: by default, each test binary would sleep for a second before it exits.
-race() { GORACE=atexit_sleep_ms=0 thoroughly -race -timeout 20m "$@"; }
+# race COMMAND ARGUMENT...: by default, each test binary would sleep for a second before it exits.
+race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 
-# The programs and libraries run under the race detector for each change. The tools' clients, the examples and the tests that
-# only start processes do so before a release.
-race_tools='/(e2e|examples|internal/crowd)(/|$)'
-race_product() { race $(go list ./... | grep -vE "$race_tools"); }
-race_others() {
+# Before a landing, the race detector gets the libraries that have a lock or an atomic value, and the basic simulations of a cluster.
+# The balancer's tests use real sockets, so those that need virtual time are left out.
+race_libraries() {
+	local packages status=0
+	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
+		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net}/... | sort -u) || return 1
+	race go_test $packages ./internal/test/simcloud || status=1
+	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
+	return $status
+}
+
+race_all() {
 	local status=0
-	race $(go list ./... | grep -E "$race_tools") || status=1
+	race thoroughly ./... || status=1
 	simulations -race -timeout 30m || status=1
 	return $status
 }
@@ -32,10 +39,11 @@ simulations() {
 }
 
 # Virtual time bypasses the fast path, so the balancer's tests run again on real sockets: over TLS here, and plain in the stage
-# race. The other packages that have more to test in a thorough run go with them, except for the simulations.
+# race. The other packages that have more to test in a thorough run go with them, except for the simulations. So do those with
+# tests that need root or many files.
 sockets() {
 	local packages
-	packages=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '' | grep -v /simcloud) || return 1
+	packages=$(packages_with 'testenv\.((NeedRealTime|Rounds|Thorough|NeedFiles)\(|Need\(t, "root")' '' | grep -v /simcloud) || return 1
 	HALLEY_TEST_TLS=on thoroughly $packages
 }
 

@@ -99,6 +99,7 @@ func (s *service) hang() bool {
 }
 
 func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	manual, err := os.ReadFile("../../../docs/failover.md")
 	if err != nil {

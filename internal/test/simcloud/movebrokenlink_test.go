@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // linkBetween returns the connection on which the receiver gets the sender's messages. The receiver has dialled it.
@@ -18,6 +19,7 @@ func linkBetween(sender, receiver *simcloud.Comet) memnet.Scope {
 // A link that is merely cut resumes without loss. Here a link loses its session and its messages after the Cut, and is
 // replaced in time for all marks to arrive. So only the check of the links can tell that the session has missed something.
 func TestLinkThatLosesMessagesAfterTheCutEndsTheSession(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, isLostAtOld := range map[string]bool{"at the old comet": true, "at the new comet": false} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
@@ -56,6 +57,7 @@ func (s *linkScene) replaceLinkDuringAnAttempt(receiver *simcloud.Comet) {
 }
 
 func TestLinkThatLosesMessagesBetweenAttemptsEndsTheSession(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	withLinkScene(t, func(s *linkScene) {
 		s.replaceLinkDuringAnAttempt(s.old)
@@ -74,6 +76,7 @@ func TestMoveDoesNotAwaitAnAnswerThatWasLostWithItsLink(t *testing.T) {
 }
 
 func TestStoppingCometKeepsItsLinksForAMovePastItsCut(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		s := newAskScene(c, func(cfg *simcloud.CometConfig) { cfg.Server.MaxInterval = time.Minute })

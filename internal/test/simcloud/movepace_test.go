@@ -187,6 +187,7 @@ func (s *askScene) stopAndExpectQueuesDelivered(source *simcloud.Comet) (dismiss
 
 // The queues share the burst and fit into the limit, but their copies for a move would not.
 func TestSessionWithALongQueueIsServedUntilItCanMove(t *testing.T) {
+	testenv.LongSimulation(t)
 	forStopAndDrain(t, func(c *simcloud.Cloud, why occasion) {
 		const limit = 4 << 20
 		s := newAskScene(c, func(cfg *simcloud.CometConfig) { cfg.Server.MaxTotalQueueBytes = limit })
@@ -212,6 +213,7 @@ func TestSessionWithALongQueueIsServedUntilItCanMove(t *testing.T) {
 }
 
 func TestReleasedSessionWaitsForItsSlowPoller(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, times := range map[string]struct{ maxInterval, beforeStop, afterStop time.Duration }{
 		"the stop is early in the pause": {10 * time.Second, 500 * time.Millisecond, 8500 * time.Millisecond},

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // The address of a killed comet passes to a web application, whose request for a login would pass a health check.
 func TestStrangerAtADeadCometsAddressGetsNoUsers(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, vacancy := range map[string]time.Duration{"at once": 100 * time.Millisecond, "later": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
