@@ -111,7 +111,7 @@ func (w *socketWait) mayPass() bool {
 }
 
 func (w *socketWait) begin() {
-	w.awaitsTurn = true
+	w.awaitsAdmission = true
 	w.owner.wait = w
 	w.owner.b.countWaiting(&w.waitState, 1)
 	w.timer = time.AfterFunc(time.Until(w.refuseAt), w.tunnel.Wake)

@@ -26,6 +26,7 @@ func occupy(t *testing.T, l *concurrency.Limiter) (free func()) {
 }
 
 func TestRatesForWebSockets(t *testing.T) {
+	testenv.LongSimulation(t)
 	const clients = 400
 	const atDefaultRate = (clients - 1) * time.Second / defaultHandshakeRate
 	for name, c := range map[string]struct {

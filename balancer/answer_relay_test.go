@@ -56,7 +56,7 @@ func (r *testBalancer) waitUntilIdle(a *fakeComet) {
 
 // A body larger than all socket buffers is echoed while it is sent, in bounded memory.
 func TestStreamingEcho(t *testing.T) {
-	size := int64(32 << 20)
+	size := int64(testenv.Rounds(12, 32) << 20)
 	for name, length := range framings {
 		t.Run(name, func(t *testing.T) {
 			reads := make(chan error, 1)

@@ -33,7 +33,7 @@ func (c *fastConn) awaitPlace(p *parkedRequest) {
 		return
 	}
 	p.aged = true
-	p.awaitsTurn = true
+	p.awaitsAdmission = true
 	rq.wait = p.waitState
 	p.until = rq.refusalDeadline(rq.conf.HandshakeWait)
 	p.jitter = rq.wait.jitter

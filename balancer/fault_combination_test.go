@@ -398,6 +398,7 @@ func TestOneClientDelaysNoFailover(t *testing.T) {
 }
 
 func TestDeadServerBesideASickOneDoesNotFlap(t *testing.T) {
+	testenv.LongSimulation(t)
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		s := newSite(t, twoApplications, nil)

@@ -38,13 +38,13 @@ type waitState struct {
 	reserved     *fleet.Decision    // the comet at which it has reserved a turn or a place
 	place        *concurrency.Place // among the handshakes or upgrades in progress at that comet; see admission_place.go
 
-	admitted   bool // it has passed the rate limit for new sessions
-	isReturn   bool // see handshakeTurn
-	awaitsTurn bool // it is waiting for its turn under that limit, or for its place
-	counted    bool // already counted for requests-per-ip
-	tarpitted  bool // already delayed for polling a lost session again
-	aged       bool // it has waited, or was sent before
-	cancelled  bool // it is to wait no longer: the balancer stops, or needs the connection
+	admitted        bool // it has passed the rate limit for new sessions
+	isReturn        bool // see handshakeTurn
+	awaitsAdmission bool // it is waiting for its turn under that limit, or for its place
+	counted         bool // already counted for requests-per-ip
+	tarpitted       bool // already delayed for polling a lost session again
+	aged            bool // it has waited, or was sent before
+	cancelled       bool // it is to wait no longer: the balancer stops, or needs the connection
 }
 
 // shouldWait reports whether a request should wait rather than be refused at once. Its client would only
@@ -208,7 +208,7 @@ func (b *Balancer) waitInGoroutine(rq *request, left time.Duration, changed <-ch
 
 func (b *Balancer) countWaiting(w *waitState, n int64) {
 	b.metrics.waiting.Add(float64(n))
-	if w.awaitsTurn {
+	if w.awaitsAdmission {
 		b.admission.waiting.Add(n)
 	}
 }

@@ -146,6 +146,7 @@ func inOwnNetwork(t *testing.T, test func(setKernel func(name, value string))) {
 
 // Another program takes all ports. The comet stays alive, and a publish waits until a source address is added.
 func TestShortageOfRealPorts(t *testing.T) {
+	testenv.NeedRealTime(t)
 	inOwnNetwork(t, func(setKernel func(name, value string)) {
 		a := newFakeComet(t, "a", answerOK)
 		const few, many = "2000 2019", "32768 60999"

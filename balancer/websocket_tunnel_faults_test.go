@@ -90,6 +90,7 @@ const (
 //
 // Serial: its clients take all processors.
 func TestTunnelsUnderFaults(t *testing.T) {
+	testenv.NeedRealTime(t)
 	forEachDriver(t, testTunnelsUnderFaults)
 }
 

@@ -15,7 +15,7 @@ race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 race_libraries() {
 	local packages status=0
 	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
-		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net}/... | sort -u) || return 1
+		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,web}/... | sort -u) || return 1
 	race go_test $packages ./internal/test/simcloud || status=1
 	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
 	return $status
@@ -28,7 +28,7 @@ race_all() {
 	return $status
 }
 
-# simulations ARGUMENT...: runs the tests that all other stages skip as long simulations, with all their rounds. In a thorough
+# simulations ARGUMENT...: runs the tests that the other stages before a landing skip as long simulations, with all their rounds. In a thorough
 # run, the balancer's would be on real sockets.
 simulations() {
 	local -x HALLEY_TEST_SIMULATIONS=on

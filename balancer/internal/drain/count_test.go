@@ -37,7 +37,7 @@ func TestClientThatIsReleasedAndThenDismissedCountsOnce(t *testing.T) {
 		f.dismiss(f.pollOf(1))
 		pass(2 * releaseOutcomeTime)
 		f.locked(func() {
-			if got := f.moved[ByPoll]; got != 1 {
+			if got := f.moved[byPoll]; got != 1 {
 				t.Errorf("got %d moved clients in the metric, want 1", got)
 			}
 		})

@@ -23,7 +23,7 @@ type Dismissal struct {
 	next     *fleet.Comet // It is set once the client has a ticket.
 }
 
-// Response is what a comet has answered to a poll.
+// Response is a comet's response to a poll.
 type Response struct {
 	ConnectReply   *bayeux.Message
 	HasOnlyReplies bool
@@ -38,7 +38,7 @@ func (ds *Dismissal) Conclude(keys *fleet.RoutingKeys, from fleet.Decision, r Re
 	switch {
 	case m.host.SharesSessions(from.Comet):
 		if ds.round != nil && ds.assignNext(keys, from.Reason, advice) { // A drain needs no new cookie.
-			dr.countMoved(ByPoll)
+			dr.countMoved(byPoll)
 			return false, ds.next
 		}
 		return false, nil

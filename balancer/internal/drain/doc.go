@@ -3,9 +3,10 @@
 //
 // # A drain
 //
-// The fleet gives a draining comet no new sessions, and calls [Manager.Begin]. From then on, a client may leave when it gets
-// a turn (pace.go). Turns come no faster than the drain's rate, no faster than the earlier clients arrive elsewhere (package
-// arrival), and no slower than the deadline requires. While no other comet lets users in, there are none (pause.go).
+// The fleet gives a draining comet no new sessions, and calls [Manager.Begin]. A comet that leaves by itself gets no drain, and a drain
+// that keeps its clients only waits for them to go. In any other, a client may leave when it gets a turn (pace.go). Turns come no faster
+// than the drain's rate, no faster than the earlier clients arrive elsewhere (package arrival), and no slower than the deadline requires.
+// While no other comet lets users in, there are none (pause.go). Polls and tunnels compete for the same turns, without priority.
 //
 //	a poll      [Manager.PlanPoll] ─ no turn ──▶ the comet holds it for 3 s at most, so that the client asks again
 //	                               ─ released ─▶ the comet gives up the session, and the poll follows it
@@ -13,8 +14,9 @@
 //	a tunnel    the drain has the comet release the session, or closes the tunnel (tunnels.go)
 //
 // A poll that the comet already holds is ended where that cannot lose a message (idle.go). After three quarters of the time, the
-// comet can no longer put a release off. Shortly before the deadline, all polls are ended, and dismissed without a turn. The
-// drain is done when no client is left, none is on its way, and none can still come back. Each client counts once (count.go).
+// comet can no longer put a release off, and the remaining tunnels are closed gradually, without turns. Shortly before the deadline, the
+// host ends the held polls, and polls need no turn either. The drain is done when no client is left, none is on its way, and none can
+// still come back. Each client counts once (count.go).
 //
 // # A rebalancing
 //
@@ -29,22 +31,26 @@
 //
 // # What the owner must do
 //
-// It implements [Host], calls [Manager.SetFleet] once, and then [Manager.Run]. It also reports these events:
+// It implements [Host], gives the fleet [Manager.FleetMembers], and calls [Manager.SetFleet] and then [Manager.Run]. It applies the
+// [Plan] for each poll, except where [Manager.NeedsPlan] lets it skip that, and completes each [Dismissal]. It also reports these events:
 //
-//   - A poll is held, is answered or fails: [Manager.BeginHold], [Manager.EndHold], [Manager.NotePoll], [Manager.NoteForcedPoll],
+//   - A poll is held, gets a response or fails: [Manager.BeginHold], [Manager.EndHold], [Manager.NotePoll], [Manager.NoteForcedPoll],
 //     [Manager.CountPoller] and [Manager.ForgetPoller].
 //   - A tunnel that was told to end has ended: [Manager.NoteTunnelEnd].
 //   - A client shows up at a comet: [Manager.NoteHandshake], [Manager.BeginClaim] and [Manager.NoteSessionFound].
+//   - An operator has changed an order to drain: [Manager.ShareOrders].
 //
-// Before it places a session, it asks for the client's ticket with [Manager.Steer] or [Manager.NextComet].
+// Before it places a session, it asks for the client's ticket with [Manager.Steer] or [Manager.NextComet]. If that comet wants a new
+// connection, it calls [Manager.RenewTicket].
 //
 // # Goroutines and locks
 //
 // Run has one goroutine that begins drains, up to five for each drain, one that rebalances, one for each comet that gives
 // clients away then, two for the other balancers, and one for each report under way. All other methods run in the caller's
-// goroutine. Only PlanPoll may wait, so the others can be called from an event loop. While nobody leaves, those for polls take no lock.
+// goroutine. Only PlanPoll may wait, so the others can be called from an event loop. Those for polls take no lock while
+// no drain or rebalancing runs.
 //
-// Each lock is a leaf, and no method of the Host is called under one:
+// Each lock is a leaf. Of the Host, only CountMoved is called under one.
 //
 //	Manager.mu              the comets whose drains have yet to begin
 //	openReleases.mu         the released sessions of one drain

@@ -128,12 +128,15 @@ func (f *fixture) locked(use func()) {
 }
 
 func (f *fixture) Settings() Settings                       { return f.settings }
-func (f *fixture) Progress(string) Progress                 { return Progress{Moved: 7} }
 func (f *fixture) SharesSessions(*fleet.Comet) bool         { return f.sharesSessions }
 func (f *fixture) SessionsPerSecond(*fleet.Comet) float64   { return 1000 }
 func (f *fixture) Tunnels(c *fleet.Comet) *tunnel.Set       { return c.Resources.(fakeResources).tunnels }
 func (f *fixture) ClientOf(t tunnel.Closer) TunnelClient    { return t.(*fakeTunnel).client }
 func (f *fixture) CountMoved(_ *fleet.Comet, method Method) { f.locked(func() { f.moved[method]++ }) }
+
+func (f *fixture) Progress(names []string) map[string]Progress {
+	return map[string]Progress{names[0]: {Moved: 7}}
+}
 
 func (f *fixture) EndIdlePolls(c *fleet.Comet, most int, _ time.Time) int {
 	n := min(most, int(c.Load.Held.Load()))

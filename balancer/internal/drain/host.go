@@ -13,9 +13,9 @@ import (
 type Host interface {
 	// Settings returns the settings in force.
 	Settings() Settings
-	// Progress sums up the drain of the comets with a name, for the other balancers.
-	Progress(name string) Progress
-	// CountMoved counts a client that has left c in the metrics.
+	// Progress sums up the drains of the comets with these names, for the other balancers.
+	Progress(names []string) map[string]Progress
+	// CountMoved counts a client that has left c in the metrics. It must take no lock.
 	CountMoved(c *fleet.Comet, how Method)
 
 	// SharesSessions reports whether other comets can go on with the sessions of c, so that its clients need not handshake.
@@ -55,6 +55,8 @@ type TunnelClient struct {
 	Identity   arrival.Client // from [Manager.Identify]
 	Browser    Key
 	HasSession bool
+	// SharesSession is [Host.SharesSessions] for the tunnel's own comet, which may be a predecessor of the one that drains.
+	SharesSession bool
 	// IsUnmovable says that the client cannot be sent to a comet of the balancer's choice.
 	IsUnmovable bool
 	// MayPoll says that the client uses a session without having sent a handshake or a connect in this tunnel.

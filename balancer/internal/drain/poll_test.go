@@ -16,6 +16,8 @@ func kindOf(p Plan) string {
 		return "dismissed"
 	case p.HoldAtMost > 0:
 		return "shortened"
+	case p.IsReleased:
+		return "released"
 	}
 	return "unchanged"
 }
@@ -36,7 +38,7 @@ func TestPlanOfAPoll(t *testing.T) {
 		"already sent, and ended":                {change: func(p *Poll) { p.WasSent, p.WasEnded = true, true }, want: "unchanged"},
 		"already sent to a comet with moves":     {change: func(p *Poll) { p.WasSent = true }, moves: true, want: "unchanged"},
 		"it has followed its session":            {change: func(p *Poll) { p.HasFollowedSession = true }, want: "shortened"},
-		"the comet releases the session":         {moves: true, release: movewire.Result{Released: true}, want: "unchanged"},
+		"the comet releases the session":         {moves: true, release: movewire.Result{Released: true}, want: "released"},
 		"the comet puts the release off":         {moves: true, release: movewire.Result{Later: true}, want: "shortened"},
 		"the comet declines":                     {moves: true, want: "dismissed"},
 		"the comet is silent":                    {moves: true, isSilent: true, want: "shortened"},

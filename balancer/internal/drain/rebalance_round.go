@@ -112,7 +112,7 @@ func (ro *round) progress() (moved, left int, isSettled bool) {
 	unsettled := 0
 	for _, s := range ro.sources {
 		unsettled += len(s.requests) + s.drain.settleOldReleases(releaseOutcomeTime)
-		moved += int(s.drain.moved[ByPoll].Load() + s.drain.moved[ByTunnel].Load())
+		moved += int(s.drain.moved[byPoll].Load() + s.drain.moved[byTunnel].Load())
 	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()

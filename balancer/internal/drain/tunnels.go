@@ -74,7 +74,7 @@ func (dr *drain) tunnelClosePeriod(n int, now time.Time) time.Duration {
 
 // noteTunnelDeparture records that a tunnel is about to be closed, if a handshake is to follow.
 func (dr *drain) noteTunnelDeparture(t tunnel.Closer) {
-	if client := dr.host.ClientOf(t); client.HasSession && !dr.host.SharesSessions(dr.comet) {
+	if client := dr.host.ClientOf(t); client.HasSession && !client.SharesSession {
 		dr.noteDeparture(client.Identity)
 	}
 }
@@ -84,15 +84,15 @@ func (dr *drain) noteTunnelDeparture(t tunnel.Closer) {
 type releaseRequests map[tunnel.Closer]*releaseRequest
 
 type releaseRequest struct {
-	first, last time.Time // These are the times at which the comet was asked.
-	turnBegan   time.Time // From then on, the client counts as under way for arrival.ShowTime.
-	ticket      ticket    // Only a rebalancing has one.
+	first, last   time.Time // These are the times at which the comet was asked.
+	underWaySince time.Time // From then on, the client counts as under way for arrival.ShowTime.
+	ticket        ticket    // Only a rebalancing has one.
 }
 
 // moveClient begins to take a tunnel's client off its comet.
 func (rs releaseRequests) moveClient(dr *drain, t tunnel.Closer, next ticket) {
 	now := time.Now()
-	rs[t] = &releaseRequest{first: now, last: now, turnBegan: now, ticket: next}
+	rs[t] = &releaseRequest{first: now, last: now, underWaySince: now, ticket: next}
 	dr.noteTunnelDeparture(t)
 	requestRelease(t)
 }
@@ -127,21 +127,21 @@ func (r *releaseRequest) isPutOff(t tunnel.Closer) bool {
 	return t.GracefulReason() == tunnel.None && time.Since(r.last) >= releaseRetry
 }
 
-// repeat asks again for the releases that were put off. A client that no longer counts as under way needs a new turn, because
-// all would otherwise leave at once when a common obstacle passes, such as a broken link.
+// repeat asks again for the releases that were put off, each time with a turn. A client that no longer counts as under way also needs
+// room, because all would otherwise leave at once when a common obstacle passes, such as a broken link.
 func (rs releaseRequests) repeat(dr *drain, s *fleet.Snapshot) {
 	now := time.Now()
 	hasRoom := dr.hasRoom(s)
 	for t, r := range rs {
-		needsTurn := now.Sub(r.turnBegan) >= arrival.ShowTime
-		if !r.isPutOff(t) || (needsTurn && !hasRoom) {
+		needsRoom := now.Sub(r.underWaySince) >= arrival.ShowTime
+		if !r.isPutOff(t) || (needsRoom && !hasRoom) {
 			continue
 		}
 		if !dr.takeTurn() {
 			return
 		}
-		if needsTurn {
-			r.turnBegan = now
+		if needsRoom {
+			r.underWaySince = now
 			dr.noteTunnelDeparture(t)
 			hasRoom = dr.hasRoom(s)
 		}

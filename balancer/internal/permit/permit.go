@@ -68,9 +68,9 @@ type Permit struct {
 // no lock, no allocation, two atomic additions. If ok, the caller must call Release once, when the answer
 // has been relayed or the tunnel has ended. Otherwise it may call Enqueue.
 func (l *Limiter) TryAcquire(u Use) (p Permit, ok bool) {
-	if l.queued[u].Load() > 0 || !l.tryTakeSlot(u) {
+	if l.queued[u].Load() > 0 || !l.tryTakePermit(u) {
 		if l.waiters.Load() > 0 {
-			l.GrantWaiters() // the failed tryTakeSlot may have briefly blocked a waiter
+			l.GrantWaiters() // the failed tryTakePermit may have briefly blocked a waiter
 		}
 		return Permit{}, false
 	}
@@ -90,8 +90,8 @@ func (p Permit) Release() {
 	}
 }
 
-// tryTakeSlot counts one more if that is within the limits.
-func (l *Limiter) tryTakeSlot(u Use) bool {
+// tryTakePermit counts one more if that is within the limits.
+func (l *Limiter) tryTakePermit(u Use) bool {
 	limits := l.limits()
 	if !l.hasPortFor(u) || !incrementIfBelow(&l.conns, limits.MaxConns) {
 		return false
@@ -194,7 +194,7 @@ func (l *Limiter) GrantWaiters() {
 		switch {
 		case first == nil:
 			return
-		case l.tryTakeSlot(first.use):
+		case l.tryTakePermit(first.use):
 			first.granted = true
 			l.endWait(first)
 		case l.hasRoomFor(first.use):

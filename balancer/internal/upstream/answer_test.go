@@ -117,7 +117,7 @@ func TestReadAnswer(t *testing.T) {
 	}
 }
 
-// A server may answer a released poll in any form.
+// A server may answer a half-closed poll in any form.
 func TestIsEmptyPollEnd(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n":                                true,
