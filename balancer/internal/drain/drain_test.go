@@ -170,3 +170,17 @@ func TestDrainFollowsTheMovesThatItsCometReports(t *testing.T) {
 		}
 	})
 }
+
+func TestDrainThatBeginsAnewKeepsItsCounts(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.a.Load.Held.Add(1)
+		first := f.drain(f.a)
+		f.dismiss(f.pollOf(1))
+		f.drain(f.b)
+		pass(2 * time.Minute)
+		f.undrain(f.b)
+		if s := f.Status(f.a); f.drainOf(f.a) == first || s.Polls != 1 {
+			t.Errorf("got %+v, want a new drain that counts the poll from before the pause", s)
+		}
+	})
+}

@@ -127,3 +127,35 @@ func TestPollOfAnotherCometsClientUsesUpNoTurn(t *testing.T) {
 		}
 	})
 }
+
+func TestPollsThatHaveTheirTurnsTogetherStillWaitForArrivals(t *testing.T) {
+	run(t, withRate(1000), func(t *testing.T, f *fixture) {
+		f.drain(f.a)
+		var plans []Plan
+		for n := range 40 {
+			plans = append(plans, f.PlanPoll(f.pollOf(n)))
+		}
+		for n, plan := range plans {
+			if p := f.pollOf(n); plan.Dismissal != nil {
+				plan.Dismissal.Conclude(p.Keys, p.To, f.accepted())
+			}
+		}
+		if got := f.Status(f.a).Polls; got == 0 || got > 10 {
+			t.Errorf("got %d moved clients before any has arrived, want 1 to 10", got)
+		}
+	})
+}
+
+func TestClientsLeaveWithoutArrivalsIfTheDeadlineRequiresIt(t *testing.T) {
+	run(t, withRate(1000), func(t *testing.T, f *fixture) {
+		f.a.Load.Held.Add(4500) // That is 100 a second until the last turn.
+		f.drain(f.a)
+		pass(10 * drainTick)
+		for n := range 40 {
+			f.dismiss(f.pollOf(n))
+		}
+		if got := f.Status(f.a).Polls; got < 25 {
+			t.Errorf("got %d moved clients, want at least the 25 of a quarter of a second", got)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package drain
 
 import (
 	"encoding/json"
+	"strconv"
 	"testing"
 	"time"
 
@@ -72,4 +73,26 @@ func FuzzReportOfAnotherBalancer(f *testing.F) {
 			t.Error("the state has outgrown its limits")
 		}
 	})
+}
+
+func TestOvertakenReportIsIgnored(t *testing.T) {
+	t.Parallel()
+	peers := newPeerSet(nil)
+	later := &peerReport{From: "peer", Orders: drainorders.Copy{Clock: 2}, received: time.Now()}
+	peers.keepReport(later)
+	peers.keepReport(&peerReport{From: "peer", Orders: drainorders.Copy{Clock: 1}, received: time.Now()})
+	if got := peers.findReport("peer"); got != later {
+		t.Errorf("got the report %+v, want %+v", got, later)
+	}
+}
+
+func TestReportsAreKeptInBoundedNumber(t *testing.T) {
+	t.Parallel()
+	peers := newPeerSet(nil)
+	for n := range maxPeers + 1 {
+		peers.keepReport(&peerReport{From: strconv.Itoa(n), received: time.Now()})
+	}
+	if got := len(peers.reports); got != maxPeers {
+		t.Errorf("got %d reports, want %d", got, maxPeers)
+	}
 }

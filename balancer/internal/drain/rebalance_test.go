@@ -147,3 +147,36 @@ func TestUnevenLoadBeginsARebalancing(t *testing.T) {
 		}
 	})
 }
+
+func TestRebalancingPicksTheMovableAmongUnmovableClients(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		tunnels := f.openTunnels(20)
+		for n, one := range tunnels {
+			one.client.IsUnmovable = n%5 != 2
+		}
+		f.rebalance()
+		pass(untilFirstRound)
+		closed := closedOf(tunnels)
+		if len(closed) == 0 {
+			t.Error("got no closed tunnel, want the movable clients to leave")
+		}
+		for _, one := range closed {
+			if one.client.IsUnmovable {
+				t.Error("the tunnel of an unmovable client is closed, want it open")
+			}
+		}
+	})
+}
+
+func TestCensusForgetsAClientThatStopsPolling(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.rebalance()
+		pass(drainTick)
+		cs := f.rebalancer.census.Load()
+		f.CountPoller(f.pollOf(1).Keys, f.a, fleet.ReasonCookie)
+		pass(maxPollGap)
+		if got, _ := cs.countPollers(f.a); got != 0 {
+			t.Errorf("got %d clients after %v without a poll, want 0", got, maxPollGap)
+		}
+	})
+}

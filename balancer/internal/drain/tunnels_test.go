@@ -52,3 +52,14 @@ func TestTunnelWaitsForThePollOfItsClient(t *testing.T) {
 		}
 	})
 }
+
+func TestTunnelsWaitForEarlierClientsToArrive(t *testing.T) {
+	run(t, withRate(1000), func(t *testing.T, f *fixture) {
+		tunnels := f.openTunnels(40)
+		f.drain(f.a)
+		pass(drainTick)
+		if got := len(closedOf(tunnels)); got == 0 || got > 10 {
+			t.Errorf("got %d closed tunnels before any client has arrived, want 1 to 10", got)
+		}
+	})
+}
