@@ -29,5 +29,7 @@ func TestSessionRestsAfterATakeBackAndGivesUpAfterSeveral(t *testing.T) {
 		expect("after the last", movewire.Timeout, false)
 		time.Sleep(takeBackMemory)
 		expect("much later", "", false)
+		takeBacks = takeBacks.Add(movewire.Link)
+		expect("when the count has begun anew", movewire.Link, true)
 	})
 }
