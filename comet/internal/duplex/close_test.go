@@ -61,3 +61,13 @@ func TestClientThatDoesNotTakeTheCloseFrameIsNotWaitedFor(t *testing.T) {
 		}
 	})
 }
+
+func TestClientThatLeavesBeforeTheCloseFrameHasNotClosedInOrder(t *testing.T) {
+	run(t, func(t *testing.T, o *fakeOwner, client net.Conn) {
+		o.StartReading(nil)
+		client.Close()
+		if _, closes := o.state(); closes != 1 || o.HasClosedInOrder() {
+			t.Errorf("got %d ends, in order: %v; want one that is not in order", closes, o.HasClosedInOrder())
+		}
+	})
+}

@@ -2,6 +2,7 @@ package duplex
 
 import (
 	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,6 +99,41 @@ func TestWriteProgressOfParkedSockets(t *testing.T) {
 				}
 				if alive := f.progress.timeLeft() > 0; alive != c.alive {
 					t.Errorf("the connection is alive: %v, want %v", alive, c.alive)
+				}
+			})
+		})
+	}
+}
+
+// The source may leave between a write and its suspension. Its messages would then wait for this client.
+func TestWriteForAFormerSourceIsNotSuspended(t *testing.T) {
+	run(t, func(t *testing.T, o *fakeOwner, _ net.Conn) {
+		if o.suspendWrite(&inFlightWrite[text, *queue]{source: new(queue), leased: true}) {
+			t.Error("the write is suspended, want it to go on and return the messages")
+		}
+	})
+}
+
+func TestWhatBecomesOfAFrameWhoseSourceLeavesBetweenTwoWrites(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		written                  int
+		isSuperseded, wantGoesOn bool
+		wantMessages             int
+	}{
+		"it has not begun":             {wantGoesOn: true},
+		"it has begun":                 {written: 1, wantGoesOn: true, wantMessages: 1},
+		"the connection is superseded": {written: 1, isSuperseded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, o *fakeOwner, _ net.Conn) {
+				w := &inFlightWrite[text, *queue]{source: new(queue), messages: []text{"first", "second"}, leased: true, off: c.written}
+				if c.isSuperseded {
+					o.CloseSuperseded()
+					synctest.Wait()
+				}
+				if goesOn := o.mayWrite(w); goesOn != c.wantGoesOn || (goesOn && len(w.messages) != c.wantMessages) {
+					t.Errorf("the write goes on: %v, with %d messages; want %v and %d", goesOn, len(w.messages), c.wantGoesOn, c.wantMessages)
 				}
 			})
 		})
