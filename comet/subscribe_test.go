@@ -59,3 +59,18 @@ func TestOvertakenSubscribeGetsTheUsualMark(t *testing.T) {
 		})
 	}
 }
+
+func TestFayeCannotSubscribeToANameThatItCannotReceive(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		faye := clientID(t, f.post("%", `[{"channel":"/meta/handshake","supportedConnectionTypes":["long-polling","in-process"]}]`))
+		subscribe := func(id, name string) string {
+			return f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+name+`"}]`)
+		}
+		mustHold(t, subscribe(faye, "/user/ann.lee"), "405::channel_invalid")
+		mustHold(t, subscribe(faye, "/user/*"), `"successful":true`)
+		mustHold(t, subscribe(faye, "/user/ann"), `"successful":true`)
+		mustHold(t, subscribe(f.connected(), "/user/ann.lee"), `"successful":true`)
+	})
+}
