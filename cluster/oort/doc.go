@@ -85,7 +85,7 @@
 //
 // What is published at a comet that has just started is lost to the peers that have not subscribed there yet. So the comet
 // is ready only when each comet that it knows is linked in both directions, cannot be reached, or has made no progress for
-// [Config.ConfirmTimeout], and at the latest after a minute. A peer that is only busy gets five times as long for its next
+// [Config.ConfirmTimeout], and at the latest after a minute. A peer that responds in the gossip gets five times as long for its next
 // step. Progress is a peer's first handshake, and each part of a join.
 // A join has the channels that were observed when it began, and every kind of peer ends it with the same message, so
 // channels that are added later prolong nothing. A comet that is ready stays so.

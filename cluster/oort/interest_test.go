@@ -295,3 +295,22 @@ func TestConfirmedOfWhatIsNotObserved(t *testing.T) {
 		}
 	})
 }
+
+func TestSubscribeDuringABreakCountsAsLateIfThePeerIsAlive(t *testing.T) {
+	t.Parallel()
+	for end, want := range map[event]uint64{evResumed: 1, evEnded: 0} {
+		c, _ := newTestCloud(t, nil)
+		c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
+		l := c.joinedLink(urlB, "id-b")
+		c.Interest("/old", true)
+		answer(t, l)
+		l.connectionChanged(evCut)
+		c.Interest("/new", true)
+		c.Confirmed(t.Context(), "/old")
+		c.Confirmed(t.Context(), "/new")
+		l.connectionChanged(end)
+		if got := c.counts.late.Load(); got != want {
+			t.Errorf("got %d late subscribes when the link is %v, want %d", got, l.state, want)
+		}
+	}
+}

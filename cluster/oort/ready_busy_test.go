@@ -21,3 +21,17 @@ func TestReadyWaitsLongerForAPeerThatStillGossips(t *testing.T) {
 		}
 	})
 }
+
+// The peer's connection to this comet is held up, so it has not handshaken yet.
+func TestReadyWaitsAsLongForAPeerThatOnlyGossips(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
+		c.links[urlB].gossip = gossipUp
+		began := time.Now()
+		c.WaitReady(t.Context())
+		if got, want := time.Since(began), 5*time.Second; got != want {
+			t.Errorf("ready after %v, want %v", got, want)
+		}
+	})
+}
