@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -240,4 +241,32 @@ func TestEnd(t *testing.T) {
 			ends(t, a, 0)
 		})
 	})
+}
+
+func TestBreakBetweenTwoConnectsIsReported(t *testing.T) {
+	t.Parallel()
+	for _, interval := range []time.Duration{0, 10 * time.Second} {
+		t.Run(interval.String(), func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				f := newFake(t)
+				advice := fmt.Sprintf(`"successful":true,"advice":{"reconnect":"retry","interval":%d,"timeout":20000}`, interval.Milliseconds())
+				f.on(bayeux.MetaConnect, f.byDefault, then(answering(advice), closing(1001, "bye")))
+				a := f.run(over(WebSocket))
+				want := []string{"handshake c1", "connect", "break"}
+				heard := func() (kinds []string) {
+					for _, told := range a.heard() {
+						kind, _, _ := strings.Cut(told, ":")
+						kinds = append(kinds, kind)
+					}
+					return kinds
+				}
+				pass(time.Millisecond)
+				if interval > 0 {
+					equal(t, "during the interval, the application was told", heard(), want)
+				}
+				pass(interval + time.Second)
+				equal(t, "the application was told", heard(), append(want, "connect"))
+			})
+		})
+	}
 }

@@ -61,6 +61,8 @@ type connection interface {
 	exchange(ctx context.Context, out batch, wait time.Duration) ([]Reply, error)
 	// broken is closed when the connection can no longer be used.
 	broken() <-chan struct{}
+	// failure says why it is broken.
+	failure() error
 	// sendReceipt reports the number of received messages to the server, if the transport can do so outside a
 	// request.
 	sendReceipt(received uint64)

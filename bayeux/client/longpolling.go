@@ -57,6 +57,7 @@ func (c *Client) newPolling() *polling {
 func (p *polling) transport() Transport { return LongPolling }
 func (p *polling) sendReceipt(uint64)   {} // each connect carries the count
 
+func (p *polling) failure() error          { return ErrClosed }
 func (p *polling) broken() <-chan struct{} { return p.life.Done() }
 
 func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) ([]Reply, error) {

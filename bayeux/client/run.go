@@ -40,7 +40,7 @@ func newRunner(c *Client) *runner {
 func (r *runner) loop(ctx context.Context) error {
 	next := decision{step: stepHandshake}
 	for {
-		if !sleep.For(ctx, next.delay) {
+		if !r.pause(ctx, next.delay) {
 			return ctx.Err()
 		}
 		if next.step == stepHandshake {
@@ -66,6 +66,20 @@ func (r *runner) loop(ctx context.Context) error {
 			r.c.queueCallback(func() { tell(err) })
 		}
 	}
+}
+
+// pause waits between two steps, and reports whether ctx is still alive. A connection that breaks meanwhile is reported at once.
+func (r *runner) pause(ctx context.Context, d time.Duration) bool {
+	end := time.Now().Add(d)
+	if r.conn != nil && d > 0 {
+		select {
+		case <-r.conn.broken():
+			r.connectionLost(r.conn.failure())
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+	}
+	return sleep.For(ctx, time.Until(end))
 }
 
 // handshake tries the transports in their order, once.
@@ -206,10 +220,13 @@ func (r *runner) send(ctx context.Context, m wireMessage, wait time.Duration) (*
 
 // ensureConn makes sure that there is a connection over t that works.
 func (r *runner) ensureConn(ctx context.Context, t Transport) error {
-	if r.conn != nil {
-		if r.conn.transport() == t && !isClosed(r.conn.broken()) {
-			return nil
-		}
+	switch {
+	case r.conn == nil:
+	case isClosed(r.conn.broken()):
+		r.connectionLost(r.conn.failure())
+	case r.conn.transport() == t:
+		return nil
+	default:
 		r.closeConn("Transport")
 	}
 	if t == LongPolling {
