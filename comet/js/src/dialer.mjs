@@ -23,6 +23,9 @@ export class Dialer {
         this.link = undefined;
         /** @type {Link | undefined} One of the first transport, which is to replace the link. */
         this.spare = undefined;
+        this.spareOpenedAt = 0;
+        /** The spare has answered its probe, or has got none. */
+        this.isSpareUsable = false;
         /** The transport of the link, or of the next one. */
         this.index = 0;
         /** A connect has succeeded on the link. */
@@ -33,17 +36,36 @@ export class Dialer {
         this.upgradeAt = 0;
     }
 
-    /** Returns the link for the next handshake or connect. @param {boolean} mayChange No answer is due on the present one. */
-    chooseLink(mayChange) {
+    /** The link has replaced one that works, and no connect has succeeded on it yet. Requests on it could get lost. */
+    get isOnTrial() {
+        return !this.proven && this.index < this.best;
+    }
+
+    /**
+     * Returns the link for the next handshake or connect.
+     * @param {boolean} mayChange No answer is due on the present one.
+     * @param {boolean} canProbe The server answers an empty batch, with which a spare proves that it carries frames both ways.
+     */
+    chooseLink(mayChange, canProbe) {
+        const isSpareDeaf = !this.isSpareUsable && Date.now() - this.spareOpenedAt > 2 * OPENING_TIME;
+        if (isSpareDeaf) {
+            this.spare?.close();
+            this.spare = undefined;
+        }
         const {spare} = this;
         const isUpgradeDue = this.proven && this.index > 0 && Date.now() >= this.upgradeAt;
-        if (spare?.free && mayChange) {
+        if (spare?.free && this.isSpareUsable && mayChange) {
             this.spare = undefined;
             this.closeLink();
             this.link = spare;
             this.index = 0;
         } else if (isUpgradeDue && !spare) {
             this.spare = this.openLink(0);
+            this.spareOpenedAt = Date.now();
+            this.isSpareUsable = !canProbe || this.spare.type !== 'websocket';
+            if (!this.isSpareUsable) {
+                this.spare.send('[]');
+            }
             this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
             this.upgradeAt = Date.now() + this.upgradePause;
         }
@@ -74,7 +96,13 @@ export class Dialer {
         /** @type {LinkEvents} */
         const events = {
             progress: () => link === this.link && this.events.progress(),
-            receive: (text) => link === this.link && this.events.receive(text),
+            receive: (text) => {
+                if (link === this.link) {
+                    this.events.receive(text);
+                } else if (link === this.spare) {
+                    this.isSpareUsable = true;
+                }
+            },
             fail: (error) => {
                 if (link === this.link) {
                     this.events.fail(error);

@@ -10,7 +10,7 @@ import {errorOf, makeError} from './errors.mjs';
 import {linkError, SILENCE} from './links.mjs';
 import {Outbox} from './outbox.mjs';
 import {Renewal} from './renewal.mjs';
-import {isSessionUnknown, parseMessages, SESSION_EXT} from './wire.mjs';
+import {isSessionUnknown, MOVE_EXT, parseMessages, SESSION_EXT} from './wire.mjs';
 
 // The server is asked to answer a connect within so many milliseconds, which tells a quiet connection from a dead one.
 const HOLD = 10_000;
@@ -126,13 +126,13 @@ export class Session {
     /** @param {object} credentials */
     sendHandshake(credentials) {
         const ext = {...credentials, ack: true, [SESSION_EXT]: {push: true}};
-        this.dialer.chooseLink(false);
+        this.dialer.chooseLink(false, false);
         this.sendStep({channel: '/meta/handshake', version: '1.0', supportedConnectionTypes: this.dialer.transports, ext});
     }
 
     sendConnect() {
         const {clientId, dialer, acks} = this;
-        const connectionType = dialer.chooseLink(this.outbox.isIdle()).type;
+        const connectionType = dialer.chooseLink(this.outbox.isIdle(), acks.isComet).type;
         const timeout = this.chooseTimeout();
         const advice = timeout === undefined ? undefined : {timeout};
         const ext = acks.connectExt(connectionType);
@@ -170,7 +170,7 @@ export class Session {
         if (this.isLeaving && link?.type === 'long-polling') {
             return; // the requests go with the disconnect, which could overtake a request of their own
         }
-        while (this.connectedAt && link?.free) {
+        while (this.connectedAt && link?.free && !this.dialer.isOnTrial) {
             this.observer.flush();
             const texts = this.takePiece(link);
             if (texts.length === 0) {
@@ -297,6 +297,7 @@ export class Session {
         if (channel === '/meta/connect') {
             dialer.confirmLink();
             this.acks.takeConnectReply(ext, wasHeld);
+            facts.comet = ext?.[MOVE_EXT]?.comet ?? facts.comet;
         }
         this.scheduleStep(channel === '/meta/connect' ? (this.advice.interval ?? 0) : 0);
         this.connectedAt = this.connectedAt || Date.now();

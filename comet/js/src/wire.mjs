@@ -14,6 +14,7 @@
 export const EXT = 'halley.resume';
 export const SERIAL_EXT = 'halley.serial';
 export const SESSION_EXT = 'halley.session';
+export const MOVE_EXT = 'halley.move';
 export const RECEIVED_EXT = 'halley.received';
 export const COUNTED_EXT = 'halley.counted';
 export const HISTORY_EXT = 'halley.history';

@@ -257,7 +257,13 @@ class Comet {
             cut: (code = 1006) => this.connections.delete(socket) && setTimeout(() => socket.onclose({code})),
             close: () => Object.assign(socket, {silent: true}).cut(1000),
             emit: (/** @type {object} */ message) => socket.silent || socket.onmessage({data: JSON.stringify([message])}),
-            send: (/** @type {string} */ text) => socket.silent || this.serve(text, 'websocket', answer),
+            send: (/** @type {string} */ text) => {
+                if (text === '[]') {
+                    setTimeout(() => socket.silent || !this.facts || socket.onmessage({data: text})); // CometD gives no answer
+                } else if (!socket.silent) {
+                    this.serve(text, 'websocket', answer);
+                }
+            },
         };
         this.attempts++;
         this.connections.add(socket);

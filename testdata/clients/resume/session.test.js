@@ -178,7 +178,36 @@ withBoth('a WebSocket that hangs or is deaf costs a poller neither its session n
     const before = comet.got.length;
     await settle(600_000);
     const longest = Math.max(...comet.got.slice(before).map(({at}, i) => at - comet.got[before + i - 1].at));
-    assert.ok(longest > 10_000 && longest < 16_000, `${longest} ms between connects`);
+    assert.ok(longest <= 10_000, `${longest} ms between connects`);
+});
+
+for (const server of ['a comet', 'another server']) {
+    withBoth(`no publish fails while a deaf WebSocket is tried at ${server}`, async () => {
+        const {client, comet} = await open({}, (c) => {
+            c.facts = server === 'a comet' ? c.facts : undefined;
+            c.network.websocket = 'refuses';
+        });
+        const openSocket = comet.openSocket.bind(comet);
+        comet.openSocket = (url) => Object.assign(openSocket(url), {send() {}});
+        comet.network.websocket = 'up';
+        const attempts = comet.attempts - comet.requests.length;
+        const outcomes = [];
+        for (let second = 0; second < 120; second++) {
+            outcomes.push(follow(client.publish('/plain', second)));
+            await settle(1000);
+        }
+        await settle(6000);
+        assert.ok(comet.attempts - comet.requests.length > attempts + 1, 'no WebSocket was tried');
+        assert.deepEqual([...new Set(outcomes.map(({value}) => value))], ['done']);
+        assert.equal(comet.sessions, 1);
+    });
+}
+
+overBoth('the state names the comet to which the session has moved', async (options) => {
+    const {client, comet} = await open(options);
+    comet.release?.({ext: {'halley.move': {comet: 'b'}}});
+    await settle(30_000);
+    assert.deepEqual([client.state.comet, comet.sessions], ['b', 1]);
 });
 
 withBoth("what one user has queued is not sent in another's session", async () => {
