@@ -57,7 +57,8 @@ func (s *session) isAckDueLocked() bool {
 	}
 	cfg := &s.srv.cfg
 	holdsMuch := messages > cfg.queueLength()/ackAtMessagesDivisor || size > cfg.MaxQueueBytes/ackAtBytesDivisor
-	cometNeedsRoom := s.queueMemoryLocked() >= meteredFrom && s.srv.backlog.quarterFull()
+	isRoomScarce := s.srv.backlog.quarterFull() || s.srv.draining.Load() // A move copies all that is unacknowledged.
+	cometNeedsRoom := s.queueMemoryLocked() >= meteredFrom && isRoomScarce
 	blocksCatchUp := s.follower != nil && s.follower.cursors.Behind() && !s.hasRoomForCatchUpLocked()
 	blocksDrain := s.drain == drainDue && !s.ackedInDrain
 	return holdsMuch || cometNeedsRoom || blocksCatchUp || blocksDrain

@@ -518,6 +518,28 @@ func TestDrainOfACountingClient(t *testing.T) {
 			}
 		}
 	}
+	t.Run("keeps little for those that it still serves", func(t *testing.T) {
+		t.Parallel()
+		testenv.Run(t, func(t *testing.T) {
+			w := newWorld(t)
+			r := w.comet(func(c *comet.Config) { c.DrainRate = 1 })
+			for range 10 {
+				w.countingUser(r, true, "/plain")
+			}
+			channel, err := r.Channel("/plain")
+			w.must(err)
+			publish := func() {
+				w.must(channel.Publish(nil, strings.Repeat("x", 5000)))
+				w.settle()
+			}
+			publish()
+			w.equal("kept before the drain", r.queued(), 10)
+			isDone := drain(w, r)
+			w.settle()
+			publish()
+			w.equal("kept during the drain, and its end", []any{r.queued(), isDone()}, []any{0, false})
+		})
+	})
 	t.Run("waits for a client whose socket is silent", func(t *testing.T) {
 		overBoth(t, func(w *world, returnsOnSocket bool) {
 			r := w.comet()
