@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/movewire"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -50,7 +51,7 @@ type fixture struct {
 func run(t *testing.T, configure func(*fixture), test func(*testing.T, *fixture)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := newFixture(t, configure)
 		f.t = t
 		ctx, cancel := context.WithCancel(t.Context())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // text is a message that is its own frame.
@@ -59,7 +60,7 @@ func open(t *testing.T, writeTimeout time.Duration) (*fakeOwner, net.Conn) {
 func run(t *testing.T, test func(t *testing.T, o *fakeOwner, client net.Conn)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		o, client := open(t, time.Hour)
 		test(t, o, client)
 	})

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // An abort may come between a write and its suspension. Nothing would wake that writer again.
 func TestAbortedSocketSuspendsNoWrite(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		k, _ := open(t, time.Hour)
 		k.Abort()
 		if k.suspendWrite(new(inFlightWrite[text, *queue])) {
@@ -39,7 +40,7 @@ func TestWriteProgress(t *testing.T) {
 		{"fast", 1 << 20, 120, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				k, client := open(t, 10*time.Second)
 				for k.Inspect().Unsent < 16*WriteChunk {
 					k.QueueFrame(make([]byte, c.frame))
@@ -84,7 +85,7 @@ func TestWriteProgressOfParkedSockets(t *testing.T) {
 		{"a little at a time", 100, 5, true, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				f := &inFlightWrite[text, *queue]{progress: writeProgress{timeout: 10 * time.Second}}
 				f.recordStall(0, netpoll.ErrAgain)
 				for n := 0; n < c.seconds && f.progress.timeLeft() > 0; n++ {

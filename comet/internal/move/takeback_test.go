@@ -2,15 +2,15 @@ package move
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 func TestSessionRestsAfterATakeBackAndGivesUpAfterSeveral(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var takeBacks TakeBacks
 		expect := func(when string, want movewire.Reason, wantPass bool) {
 			t.Helper()
