@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -145,26 +146,46 @@ func TestStartingCometsDoNotWaitForEachOthersReadiness(t *testing.T) {
 
 func TestStartingCometServesItsFirstRequest(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct {
-		befalls func(*simcloud.Comet)
-		limit   time.Duration
-	}{
-		"healthy peer": {func(*simcloud.Comet) {}, 100 * time.Millisecond},
-		"dead peer":    {(*simcloud.Comet).Kill, 100 * time.Millisecond},
-		"frozen peer":  {func(k *simcloud.Comet) { k.Freeze() }, 1100 * time.Millisecond},
+	const limit = 100 * time.Millisecond
+	for name, befalls := range map[string]func(*simcloud.Comet){
+		"healthy peer": func(*simcloud.Comet) {},
+		"dead peer":    (*simcloud.Comet).Kill,
 	} {
 		t.Run(name, func(t *testing.T) {
 			simcloud.Test(t, func(c *simcloud.Cloud) {
 				c.Network.SetLatency(time.Millisecond)
-				tt.befalls(c.AddComets(2)[1])
+				befalls(c.AddComets(2)[1])
 				began := time.Now()
 				got := postTo(c, &c.StartComet(withStartToken).Process, "/halley/v1/publish", startPublish)
-				if took := time.Since(began); !strings.HasPrefix(got, "200 ") || took > tt.limit {
-					c.Errorf("got %s after %v, want 200 within %v", got, took, tt.limit)
+				if took := time.Since(began); !strings.HasPrefix(got, "200 ") || took > limit {
+					c.Errorf("got %s after %v, want 200 within %v", got, took, limit)
 				}
 			})
 		})
 	}
+	// Only the gossip can tell a frozen peer from one whose link is held up, and the order of its probes is random.
+	t.Run("frozen peer", func(t *testing.T) {
+		simcloud.Test(t, func(c *simcloud.Cloud) {
+			c.Network.SetLatency(time.Millisecond)
+			frozen := c.AddComets(2)[1]
+			frozen.Freeze()
+			began := time.Now()
+			k := c.StartComet(withStartToken)
+			var got string
+			var took time.Duration
+			var request sync.WaitGroup
+			defer request.Wait()
+			request.Go(func() {
+				got = postTo(c, &k.Process, "/halley/v1/publish", startPublish)
+				took = time.Since(began)
+			})
+			noticed := c.Until("the gossip has given up on the frozen peer", func() bool { return k.Sees(frozen) == cluster.Failed })
+			request.Wait()
+			if due := max(time.Second, noticed) + limit; !strings.HasPrefix(got, "200 ") || took > due {
+				c.Errorf("got %s after %v, want 200 within %v", got, took, due)
+			}
+		})
+	})
 }
 
 func TestStartingCometGetsTheSessionsOfOneThatStops(t *testing.T) {
