@@ -194,8 +194,8 @@ func TestWebSocketsOfADeadCometShareOneProbe(t *testing.T) {
 	for _, one := range sockets {
 		one.expectFrame("2 402::session_unknown")
 	}
-	if n := s.probes.Load(); n > 2 {
-		t.Errorf("the comet got %d requests, want the two attempts of one probe", n)
+	if n := s.probes.Load(); n > 3 {
+		t.Errorf("the comet got %d requests, want at most the three attempts of one probe", n)
 	}
 }
 

@@ -1,11 +1,14 @@
 package balancer
 
 import (
+	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 func TestProberSharesOnlyResultsThatApply(t *testing.T) {
@@ -58,4 +61,33 @@ func TestProberSharesOnlyResultsThatApply(t *testing.T) {
 		outcomes <- probeResponded
 		expect("a death is forgotten", probeResponded)
 	})
+}
+
+// A distant server, or a busy machine, always uses up the first attempt's time.
+func TestProbeRepeatsItsFirstBrokenAttempt(t *testing.T) {
+	t.Parallel()
+	slow, reset, refused := os.ErrDeadlineExceeded, syscall.ECONNRESET, syscall.ECONNREFUSED
+	for _, c := range []struct {
+		attempts []error
+		want     probeOutcome
+	}{
+		{[]error{nil}, probeResponded},
+		{[]error{reset, nil}, probeResponded},
+		{[]error{slow, reset, nil}, probeResponded},
+		{[]error{refused}, probeDead},
+		{[]error{slow, refused}, probeDead},
+		{[]error{reset, reset}, probeDead},
+		{[]error{reset, slow}, probeDead},
+		{[]error{slow, reset, reset}, probeDead},
+		{[]error{slow, slow}, probeInconclusive},
+	} {
+		sent := 0
+		got, _ := attemptProbe(func(time.Duration) (sticky.Tag, error) {
+			sent++
+			return "", c.attempts[min(sent, len(c.attempts))-1]
+		})
+		if got != c.want || sent != len(c.attempts) {
+			t.Errorf("%v: got the outcome %d after %d attempts, want %d after all", c.attempts, got, sent, c.want)
+		}
+	}
 }
