@@ -30,7 +30,8 @@ type Extension struct {
 	// Outgoing sees a message before it is delivered, and may change it. If it returns false, the message is deleted.
 	// The first parameter is the receiving session. It is nil when an extension of the server sees a published message,
 	// which happens once for all subscribers. An extension of a session gets its own copy of the message. If Outgoing
-	// panics, the message is delivered as it is.
+	// panics, the message is delivered as it is. If a subscribe was confirmed before the backend had decided, Outgoing sees its
+	// messages when they are published, although a denial may yet discard them.
 	Outgoing func(to *Session, m *Message) bool
 }
 

@@ -15,6 +15,7 @@ type stats struct {
 	handshakes, connects, publishes, deliveries prometheus.Counter
 	panics                                      prometheus.Counter
 	errors, refused, drops, cuts                *prometheus.CounterVec
+	earlyConfirmations                          *prometheus.CounterVec
 	latency                                     *prometheus.HistogramVec
 	plainLatency                                prometheus.Observer    // saves each publish a lookup
 	optional                                    []prometheus.Collector // those of features that are turned on
@@ -54,12 +55,15 @@ func newStats(r *registry) *stats {
 		refused:    vec("refused_total", "Requests and frames refused, by reason.", "reason"),
 		drops:      vec("drops_total", "Messages that were queued but not delivered, by reason.", "reason"),
 		cuts:       vec("cuts_total", "Sessions that the comet ended, by reason.", "reason"),
+		earlyConfirmations: vec("early_confirmations_total",
+			"Subscribes that were confirmed before the backend had decided, by whether their messages are held.", "held"),
 	}
 }
 
 func (s *stats) allCollectors() []prometheus.Collector {
 	return append([]prometheus.Collector{
 		s.sessions, s.sockets, s.handshakes, s.connects, s.publishes, s.deliveries, s.panics, s.errors, s.refused, s.drops, s.cuts, s.latency,
+		s.earlyConfirmations,
 	}, s.optional...)
 }
 

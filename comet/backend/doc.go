@@ -22,9 +22,10 @@
 // Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
 // user, or for a handshake an address. The visitors at one address are a party with 24. Up to 2,048 requests are in a lane, 16 for
 // each place of a party, and each waits for 2 s at most.
-// Subscribes do not count towards those numbers. Of each request of a client, one waits at a time, for up to 6 s and until 9 s
+// Subscribes do not count towards those numbers. Of each request of a client, one waits at a time, for up to 4 s and until 7 s
 // after that request. If that is not enough although the backend works, the subscribe has only missed its turn, and is asked
-// about again within the same session. Subscribes, renewals of tokens and publishes take turns at the lane's free places.
+// about again within the same session. New subscribes, those that have missed their turn, those of moving sessions, renewals of
+// tokens and publishes take turns at the lane's free places.
 // A call is confirmed only if there is room in its lane, and is then sent however long it
 // waits. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
 //
@@ -36,5 +37,5 @@
 // # Goroutines and locks
 //
 // A request waits in the goroutine of its caller, and runs in one of its own; net/http has some for each connection.
-// The lock of a lane is a leaf.
+// The locks of a lane and of its gates are leaves.
 package backend

@@ -53,6 +53,10 @@ func (c *Client) recordOutcome(q question, r response, err error) {
 	if o, ok := q.data.(operation); ok {
 		fields = append(fields, shortField("user", string(o.User)), shortField("channel", o.Channel))
 	}
+	if result != "failed" {
+		c.waits.Log(c.log, zap.WarnLevel, "request ran out of time behind other requests to the backend", fields...)
+		return
+	}
 	if r.status != 0 {
 		fields = append(fields, zap.Int("status", r.status), shortField("content_type", r.mediaType), zap.Int("bytes", len(r.body)))
 	}

@@ -45,7 +45,7 @@ func (r *response) isHTML() bool {
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
-	leave, err := q.lane.awaitTurn(ctx, q)
+	leave, err := q.lane.awaitTurn(ctx, q, nil)
 	if err != nil {
 		c.recordOutcome(q, response{}, err)
 		return result, err

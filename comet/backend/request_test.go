@@ -204,7 +204,7 @@ func startFake(t *testing.T, status int, delay time.Duration) (*Client, *fake) {
 		time.Sleep(callTimeout) // for the requests that nobody waits for
 		c.permits.mu.Lock()
 		defer c.permits.mu.Unlock()
-		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running)+len(l.gates[classBrief.gate]) != 0 {
+		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running) != 0 || l.gates[classBrief.gate].isTaken {
 			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
 		}
 	})

@@ -121,7 +121,7 @@ func (o *fakeOwner) OnClosed() {
 	o.closes++
 }
 
-func (o *fakeOwner) OnInputPause()              {}
+func (o *fakeOwner) OnInputPause(bool)          {}
 func (o *fakeOwner) BeforeWrite(*queue, []text) {}
 func (o *fakeOwner) Detach()                    { o.SetSource(nil) }
 

@@ -46,8 +46,26 @@ const (
 type slowBackend struct {
 	latency atomic.Int64
 	isStuck atomic.Bool
-	stuck   atomic.Int64 // This many questions hang now.
+	stuck   atomic.Int64               // This many questions hang now.
+	pool    atomic.Pointer[workerPool] // If this is nil, all questions are decided at the same time.
 }
+
+// workerPool decides questions in order, and also those whose comet has stopped waiting.
+type workerPool struct {
+	mu     sync.Mutex
+	freeAt []time.Time
+}
+
+// schedule returns how long it takes until a question is decided.
+func (p *workerPool) schedule(work time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	total := max(time.Until(p.freeAt[0]), 0) + work
+	p.freeAt = append(p.freeAt[1:], time.Now().Add(total))
+	return total
+}
+
+func (b *slowBackend) setWorkers(n int) { b.pool.Store(&workerPool{freeAt: make([]time.Time, n)}) }
 
 func (b *slowBackend) setLatency(d time.Duration) { b.latency.Store(int64(d)) }
 
@@ -58,6 +76,9 @@ func (b *slowBackend) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	latency := time.Duration(b.latency.Load())
+	if pool := b.pool.Load(); pool != nil {
+		latency = pool.schedule(latency)
+	}
 	if b.isStuck.Load() && strings.Contains(string(question), stuckChannel) {
 		latency = time.Hour
 		b.stuck.Add(1)

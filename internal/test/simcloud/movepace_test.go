@@ -25,6 +25,25 @@ func TestMovesKeepPaceWithASlowBackend(t *testing.T) {
 	})
 }
 
+// The backend needs 16 s for these sessions, and an attempt has 6 s. If all attempts shared the backend, none would finish.
+func TestSessionsWithManyChannelsMovePastASmallBackend(t *testing.T) {
+	testenv.LongSimulation(t)
+	forStopAndDrain(t, func(c *simcloud.Cloud, why occasion) {
+		s := newAskScene(c, func(cfg *simcloud.CometConfig) { cfg.DrainTimeout = 90 * time.Second })
+		for range 40 {
+			s.addPollers(1, 500*time.Millisecond, teamChannels(8)...)
+			time.Sleep(23 * time.Millisecond)
+		}
+		s.addComet()
+		s.feedPlain(time.Second, s.addComet())
+		s.backend.setWorkers(4)
+		s.backend.setLatency(200 * time.Millisecond)
+		s.beginMoves(why)
+		s.awaitMoves(why)
+		s.expectPollersContinued()
+	})
+}
+
 // The new comet can ask about two of these sessions a second. To the balancer, the first moves look as if they hung, but
 // none would finish in time if it let as many more go.
 func TestDrainDoesNotOverloadAVerySlowBackend(t *testing.T) {

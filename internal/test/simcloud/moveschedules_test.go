@@ -57,6 +57,7 @@ type moveSchedule struct {
 	third   *simcloud.Comet // gets no session, but has to send its marks
 	leaver  *simcloud.Comet
 	talkers map[*poller]*talker
+	absent  *absentPage
 	events  []scheduledEvent
 	bursts  []*feed
 
@@ -88,6 +89,7 @@ func newMoveSchedule(c *simcloud.Cloud, why occasion) *moveSchedule {
 		s.talkers[p] = &talker{poller: p, spoken: &feed{name: p.name, channel: spokenChannel}}
 		p.repeat(c.Between(50*time.Millisecond, 300*time.Millisecond), s.talkers[p].step)
 	}
+	s.absent = s.addAbsentPage(c.Between(time.Second, longestOutage))
 	s.settleUsers()
 	added := c.AddComets(4, s.options...)
 	s.staying = added[:2]
@@ -102,7 +104,9 @@ func newMoveSchedule(c *simcloud.Cloud, why occasion) *moveSchedule {
 	return s
 }
 
-func (s *moveSchedule) someTeams() []string { return teamChannels(s.Rand.IntN(4)) }
+func (s *moveSchedule) someTeams() []string {
+	return teamChannels([]int{0, 1, 2, 3, 8}[s.Rand.IntN(5)])
+}
 
 func (s *moveSchedule) add(at time.Duration, what string, do func()) {
 	s.events = append(s.events, scheduledEvent{at, what, do})
@@ -184,6 +188,7 @@ func (s *moveSchedule) check() {
 		feeds = append(feeds, k.spoken)
 	}
 	s.finishPollers()
+	s.absent.expectContinued(s.feeds)
 	for _, p := range s.pollers {
 		hasLostSubscribe := s.talkers[p] != nil && s.talkers[p].hasLostSubscribe
 		if !hasLostSubscribe {

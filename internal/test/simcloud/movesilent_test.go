@@ -25,10 +25,15 @@ type countedMessage struct {
 	Data                     int
 }
 
-func openCountingSocket(c *simcloud.Cloud) *countingSocket {
-	c.Helper()
+func dialAsPhone(c *simcloud.Cloud) (*websocket.Conn, error) {
 	dialer := websocket.Dialer{NetDialContext: c.Network.Host("phone").DialContext}
 	conn, _, err := dialer.Dial(strings.Replace(c.Balancers[0].URL(), "http", "ws", 1), nil)
+	return conn, err
+}
+
+func openCountingSocket(c *simcloud.Cloud) *countingSocket {
+	c.Helper()
+	conn, err := dialAsPhone(c)
 	if err != nil {
 		c.Fatal(err)
 	}
