@@ -28,14 +28,10 @@ race_all() {
 	return $status
 }
 
-# simulations ARGUMENT...: runs the tests that the other stages before a landing skip as long simulations, with all their rounds. In a thorough
-# run, the balancer's would be on real sockets.
+# simulations ARGUMENT...: runs the tests that the other stages before a landing skip as long simulations. The stage random plays
+# more rounds of them.
 simulations() {
-	local -x HALLEY_TEST_SIMULATIONS=on
-	local status=0
-	thoroughly "$@" ./internal/test/simcloud || status=1
-	go_test "$@" -run "$(tests_calling testenv.LongSimulation)" $(packages_with 'testenv\.LongSimulation\(' '' | grep -v /simcloud) || status=1
-	return $status
+	HALLEY_TEST_SIMULATIONS=on go_test "$@" -run "$(tests_calling testenv.LongSimulation)" $(packages_with 'testenv\.LongSimulation\(' '')
 }
 
 # Virtual time bypasses the fast path, so the balancer's tests run again on real sockets: over TLS here, and plain in the stage

@@ -19,7 +19,6 @@ const elsewhere = "http://localhost:8000"
 func TestMatrix(t *testing.T) {
 	runMatrix(t, []peer.Options{
 		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
-		{Project: peer.JavaScript(), Transport: peer.WebSocket},
 		{Project: peer.JavaScript(), Transport: peer.LongPolling, Page: elsewhere},
 		{Project: "faye", Transport: peer.CallbackPolling, Page: elsewhere},
 	})
@@ -28,6 +27,7 @@ func TestMatrix(t *testing.T) {
 func TestMatrixOfTheTransportsThatNodeHasToo(t *testing.T) {
 	proc.Repeats(t, "TestMatrix of the packages node and faye")
 	runMatrix(t, []peer.Options{
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
 		{Project: peer.JavaScript(), Transport: peer.LongPolling},
 		{Project: "faye", Transport: peer.WebSocket},
 		{Project: "faye", Transport: peer.LongPolling},

@@ -16,8 +16,8 @@ func TestServers(t *testing.T) {
 	for _, b := range brands {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			if b.name == "CometD in Node" || b.name == "Halley" {
-				proc.Repeats(t, "the tests with CometD in Java and with Faye")
+			if b.name != "Faye" {
+				proc.Repeats(t, "the test with Faye")
 			}
 			s := b.start(t, anywhere)
 			t.Run("nothing happens", func(t *testing.T) { nothing(t, b, s, s.url) })

@@ -19,6 +19,7 @@ import (
 // Clients come by https and wss. Each stays with its server, over either transport; those
 // of a server that is killed go over to the other, and nobody else notices.
 func TestSecureFleet(t *testing.T) {
+	proc.Repeats(t, "TestTLSAllTheWay of package e2e, and TestFailover")
 	authority := tlstest.New(t)
 	var servers []*peer.Server
 	for i := range 2 {

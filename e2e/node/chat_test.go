@@ -121,6 +121,7 @@ func TestUnsubscribe(t *testing.T) {
 // A balancer that is killed and started again loses no session: its clients come
 // back to their comets, by clientId, without a handshake.
 func TestBalancerRestart(t *testing.T) {
+	proc.Repeats(t, "the row of TestAnswers with a killed balancer")
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
@@ -148,6 +149,7 @@ func TestBalancerRestart(t *testing.T) {
 // When every comet is down the clients keep their transport, and come back by
 // themselves when one is there again.
 func TestAllCometsDown(t *testing.T) {
+	proc.Repeats(t, "the rows of TestAnswers without a comet")
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")

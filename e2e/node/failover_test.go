@@ -26,6 +26,7 @@ func events(c *peer.Client, from int) string {
 // A comet's clients leave it in order at SIGTERM too: they are on others soon, and
 // the cloud goes on.
 func TestCometStops(t *testing.T) {
+	proc.Repeats(t, "TestAnswersInMoves")
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

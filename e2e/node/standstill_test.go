@@ -16,7 +16,10 @@ import (
 // A comet stands still, breaks no connection, and goes on later. With the checks as
 // they are by default its clients have sessions elsewhere, over both transports;
 // when it goes on they stay there, and none gets a message twice.
-func TestStandstillOfAComet(t *testing.T) { standstill(t) }
+func TestStandstillOfAComet(t *testing.T) {
+	proc.Repeats(t, "TestStandstillOfComet of package e2e, and TestStandstill of package foreign")
+	standstill(t)
+}
 
 // standstill returns how long it took the last client to subscribe elsewhere.
 func standstill(t *testing.T) (slowest time.Duration) {

@@ -19,10 +19,8 @@ func TestSmallCloudsConverge(t *testing.T) {
 	testenv.LongSimulation(t)
 	t.Parallel()
 	converge(t, "5 comets, short faults", 5, 0, 0, time.Second, time.Second, 5*time.Second, 5*time.Second)
-	if testenv.Thorough() {
-		converge(t, "7 comets, sessions expire", 7, 12*time.Second, 25*time.Second, 50*time.Second)
-		converge(t, "5 comets, forgotten", 5, forgotten)
-	}
+	converge(t, "7 comets, sessions expire", 7, 12*time.Second, 25*time.Second, 50*time.Second)
+	converge(t, "5 comets, forgotten", 5, forgotten)
 }
 
 // forgotten is longer than every timeout. The longest is ForgetAfter of the links.
