@@ -197,7 +197,7 @@ func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]R
 		c.positions.addMarks(&msgs[i], reqs[i].Subscription)
 		added += len(msgs[i].Ext) - len(reqs[i].Ext)
 	}
-	out, err := encodeBatch(msgs...)
+	out, err := c.encodeBatch(msgs...)
 	if err != nil {
 		return nil, fmt.Errorf("bayeux client: %w", err)
 	}

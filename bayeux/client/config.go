@@ -16,6 +16,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/internal/metafields"
 )
 
 // Transport is the name of a transport, as in supportedConnectionTypes and connectionType.
@@ -42,6 +43,10 @@ type Config struct {
 	// HandshakeExt returns the ext object of a handshake. It is called for each handshake, on the
 	// goroutine of Run, and must not block. If it is nil or returns nothing, there is no ext.
 	HandshakeExt func() bayeux.RawJSON
+
+	// MetaFields is an object whose members are added to each /meta/ message, for servers that take credentials there. Its
+	// ext is merged with the message's own. It must have no other field of the protocol. Default: none.
+	MetaFields bayeux.RawJSON
 
 	// Header is added to every HTTP request, including WebSocket upgrades. Its Host replaces that of the URL, except
 	// for TLS. Its cookies are sent with those that the server sets, which win if they have the same name.
@@ -159,6 +164,9 @@ func (c *Config) Validate() error {
 	}
 	if _, err := httpURL(c.URL); err != nil {
 		errs = append(errs, fmt.Errorf("URL: %w", err))
+	}
+	if err := metafields.Check(c.MetaFields); err != nil {
+		bad("MetaFields", "%v", err)
 	}
 	if len(c.Transports) == 0 {
 		bad("Transports", "empty")

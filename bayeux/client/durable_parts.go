@@ -14,7 +14,7 @@ const minPart = 4 << 10
 // sendInParts halves a batch until its parts are within limit. The client does not know what the server accepts, but a
 // batch that fits without positions must not fail because of them.
 func (c *Client) sendInParts(ctx context.Context, l connection, msgs []wireMessage, limit int) ([]Reply, error) {
-	out, err := encodeBatch(msgs...)
+	out, err := c.encodeBatch(msgs...)
 	if err != nil {
 		return nil, err
 	}

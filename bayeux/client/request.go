@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/metafields"
 )
 
 // Request is a message to send. The client adds id and clientId.
@@ -75,7 +76,7 @@ type batch struct {
 	connect bool // a /meta/connect, which may be held
 }
 
-func encodeBatch(msgs ...wireMessage) (batch, error) {
+func (c *Client) encodeBatch(msgs ...wireMessage) (batch, error) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)
@@ -83,6 +84,7 @@ func encodeBatch(msgs ...wireMessage) (batch, error) {
 		return batch{}, err
 	}
 	out := batch{body: bytes.TrimSuffix(body.Bytes(), []byte("\n")), ids: make([]string, len(msgs))}
+	out.body = metafields.Add(out.body, c.cfg.MetaFields)
 	for i := range msgs {
 		out.ids[i] = msgs[i].ID
 		out.connect = out.connect || msgs[i].Channel == bayeux.MetaConnect

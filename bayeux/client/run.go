@@ -207,7 +207,7 @@ func (r *runner) connect(ctx context.Context) decision {
 
 // send exchanges one message over the connection.
 func (r *runner) send(ctx context.Context, m wireMessage, wait time.Duration) (*Reply, error) {
-	out, err := encodeBatch(m)
+	out, err := r.c.encodeBatch(m)
 	if err != nil {
 		return nil, err
 	}

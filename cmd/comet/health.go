@@ -71,7 +71,7 @@ func checkHealth(ctx context.Context, url string, flags *clientFlags) error {
 	cfg := healthConfig(url)
 	cfg.OnConnect = func() { work.finish(nil) }
 	cfg.OnRetry = work.finish
-	c, err := flags.newClient(ctx, cfg, cookies)
+	c, err := flags.newClient(ctx, cfg, cookies, 1)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (c *cloudCheck) subscribeProbe(p *probe, clients *sync.WaitGroup) {
 		cookies, err = c.flags.logIn(p.life, c.probes[0].url, p.index+1)
 	}
 	if err == nil {
-		p.client, err = c.flags.newClient(p.life, cfg, cookies)
+		p.client, err = c.flags.newClient(p.life, cfg, cookies, p.index+1)
 	}
 	if err != nil {
 		p.fail(err)

@@ -34,6 +34,7 @@ func loadCommand() cli.Command {
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
 				cfg.URL, cfg.TLS, cfg.Token, cfg.Header = call.Args[0], flags.config, flags.token, flags.header
+				cfg.Fields = flags.fields
 				cfg.Log = func(line string) { fmt.Fprintf(call.Stderr, "comet: %s\n", escape.Text(line)) }
 				return flags.explainError(cfg.URL, runLoad(ctx, cfg, asJSON, call.Stdout))
 			}}

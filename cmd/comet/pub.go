@@ -18,35 +18,78 @@ import (
 
 func pubCommand(stdin io.Reader) cli.Command {
 	return cli.Command{
-		Name:    "pub",
-		Args:    "URL CHANNEL JSON",
-		Brief:   "Publish a message with JSON as its data. Pass '-' to read the data from standard input.",
-		MinArgs: 3,
+		Name: "pub",
+		Args: "URL [CHANNEL JSON]",
+		Brief: "Publish a message with JSON as its data. Pass '-' to read the data from standard input. Without a channel, publish each " +
+			"line CHANNEL JSON of standard input, and exit with 3 if some stay unconfirmed.",
+		MinArgs: 1,
 		MaxArgs: 3,
 		Declare: func(s *cli.Settings) cli.Action {
-			flags := declareToolFlags(s, "How long publishing may take.")
+			p := pubSettings{stdin: stdin}
+			p.flags = declareToolFlags(s, "How long publishing may take. For lines, how long to wait for a reply, and to retry in an outage.")
 			var user string
-			var throughAPI bool
-			var caller apiCaller
-			s.Bool(&throughAPI, "api", "Publish through the HTTP API with HALLEY_API_TOKEN, as a backend does, regardless of the rules.").NoEnv()
+			s.Bool(&p.throughAPI, "api", "Publish through the HTTP API with HALLEY_API_TOKEN, as a backend does, regardless of the rules.").NoEnv()
 			s.String(&user, "user", "NAME", "Send the message only to this user's sessions, through the HTTP API.").NoEnv()
-			caller.declare(s)
-			return cli.Action{Check: flags.check, Run: func(ctx context.Context, call cli.Call) error {
-				data, err := readData(call.Args[2], stdin)
-				if err != nil {
-					return err
+			p.caller.declare(s)
+			return cli.Action{Check: p.flags.check, Run: func(ctx context.Context, call cli.Call) error {
+				if s.IsGiven("user") { // even if empty: a private message must not go to everybody
+					p.user = &user
+					p.throughAPI = true
 				}
-				caller.client, caller.timeout = &flags.client, flags.timeout
-				switch {
-				case s.IsGiven("user"): // even if empty: a private message must not go to everybody
-					return caller.publish(ctx, call.Args[0], &user, call.Args[1], data)
-				case throughAPI:
-					return caller.publish(ctx, call.Args[0], nil, call.Args[1], data)
+				p.caller.client = &p.flags.client
+				p.caller.timeout = p.flags.timeout
+				switch len(call.Args) {
+				case 1:
+					return p.publishLines(ctx, call)
+				case 2:
+					return cli.Usagef("too few arguments: pub needs URL CHANNEL JSON, or only URL to read lines")
 				}
-				return runPub(ctx, flags, call.Args[0], call.Args[1], data, call.Stderr)
+				return p.publishOne(ctx, call)
 			}}
 		},
 	}
+}
+
+// pubSettings are the settings of the command.
+type pubSettings struct {
+	stdin      io.Reader
+	flags      *toolFlags
+	caller     apiCaller
+	throughAPI bool
+	user       *string // This is nil for a broadcast.
+}
+
+func (p *pubSettings) publishOne(ctx context.Context, call cli.Call) error {
+	data, err := readData(call.Args[2], p.stdin)
+	if err != nil {
+		return err
+	}
+	if !p.throughAPI {
+		return runPub(ctx, p.flags, call.Args[0], call.Args[1], data, call.Stderr)
+	}
+	if err := p.caller.prepare(ctx, call.Args[0]); err != nil {
+		return err
+	}
+	return p.caller.publish(ctx, p.user, call.Args[1], data, "")
+}
+
+func (p *pubSettings) publishLines(ctx context.Context, call cli.Call) error {
+	lines := linePublisher{timeout: p.flags.timeout, warnings: call.Stderr}
+	if p.throughAPI {
+		if err := p.caller.prepare(ctx, call.Args[0]); err != nil {
+			return err
+		}
+		defer p.caller.keepConnection()()
+		lines.attempt = (&lineCaller{api: &p.caller, user: p.user}).attempt
+	} else {
+		session, disconnect, err := openLineSession(ctx, p.flags, call.Args[0])
+		if err != nil {
+			return err
+		}
+		defer disconnect()
+		lines.attempt = session.attempt
+	}
+	return lines.publishAll(ctx, p.stdin)
 }
 
 // maxData limits what is read from standard input. No server accepts more.
@@ -69,6 +112,11 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 			return "", cli.Usagef("%s, %v", from, err)
 		}
 	}
+	return parseData(data, from)
+}
+
+// parseData checks a message's data. from says in an error where it comes from.
+func parseData(data []byte, from string) (bayeux.RawJSON, error) {
 	if !utf8.Valid(data) { // encoding/json does not check this
 		return "", cli.Usagef("%s is not UTF-8", from)
 	}
@@ -78,11 +126,18 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 	return bayeux.RawJSON(data), nil
 }
 
-func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux.RawJSON, stderr io.Writer) error {
+func checkNotReserved(channel string) error {
 	switch channel {
 	case bayeux.MetaHandshake, bayeux.MetaConnect, bayeux.MetaSubscribe, bayeux.MetaUnsubscribe, bayeux.MetaDisconnect:
 		// The server would take the message for a request of the protocol, and might report success.
 		return fmt.Errorf("cannot publish to %q: the channel is reserved for the Bayeux protocol", channel)
+	}
+	return nil
+}
+
+func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux.RawJSON, stderr io.Writer) error {
+	if err := checkNotReserved(channel); err != nil {
+		return err
 	}
 	work := newOneShot()
 	var last error
@@ -92,7 +147,7 @@ func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bay
 		// Once only: after a failure nobody knows whether it was published.
 		work.finish(explainRefusal(c.Publish(ctx, channel, data), channel))
 	}
-	waits := &retryNotice{w: stderr}
+	waits := &retryNotice{w: stderr, fields: flags.client.fields}
 	cfg.OnRetry = func(err error) {
 		if redirectError(url, err) != nil {
 			work.finish(err)
@@ -101,7 +156,7 @@ func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bay
 		last = err
 		waits.onRetry(err)
 	}
-	c, err := flags.client.newClient(ctx, cfg, nil)
+	c, err := flags.client.newClient(ctx, cfg, nil, 1)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func runSub(ctx context.Context, flags *toolFlags, options subOptions, url strin
 		s.subscribed = false
 		s.subscribe()
 	}
-	waits := &retryNotice{w: call.Stderr}
+	waits := &retryNotice{w: call.Stderr, fields: flags.client.fields}
 	cfg.OnConnect = func() {
 		waits.onConnect()
 		s.subscribe()
@@ -111,7 +111,7 @@ func runSub(ctx context.Context, flags *toolFlags, options subOptions, url strin
 	}
 	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.printMessage, s.warnOfGap
 	var err error
-	s.client, err = flags.client.newClient(ctx, cfg, nil)
+	s.client, err = flags.client.newClient(ctx, cfg, nil, 1)
 	if err != nil {
 		return err
 	}

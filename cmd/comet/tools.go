@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/metafields"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
 )
@@ -49,15 +50,16 @@ func (f *toolFlags) clientConfig(url string) client.Config {
 // retryNotice tells the user why a tool is waiting, once each time the server is away. It belongs to
 // the goroutine of the callbacks.
 type retryNotice struct {
-	w    io.Writer
-	told bool
+	w      io.Writer
+	fields *metafields.Template
+	told   bool
 }
 
 // onRetry is called by OnRetry.
 func (r *retryNotice) onRetry(err error) {
 	if !r.told {
 		r.told = true
-		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(err.Error()))
+		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(r.fields.Hide(err.Error())))
 	}
 }
 

@@ -18,22 +18,25 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/metafields"
 	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/redact"
 )
 
-// clientFlags has what a tool needs to get into a server: CAs, headers, a token and a login.
+// clientFlags has what a tool needs to get into a server: CAs, headers, a token, fields and a login.
 type clientFlags struct {
 	caFile      string
 	headerLines []string
 	token       string
+	fieldsText  string
 	login       crowd.Login
 	takesLogin  bool // the tool has --login
 
 	// set by check
 	config *tls.Config
 	header http.Header
+	fields *metafields.Template
 }
 
 // declareHTTP declares what any request needs, also one to the API.
@@ -46,6 +49,8 @@ func (f *clientFlags) declareHTTP(s *cli.Settings) {
 func (f *clientFlags) declare(s *cli.Settings) {
 	f.declareHTTP(s)
 	s.Secret(&f.token, "token", "Token (JWT) to send as Authorization: Bearer.")
+	s.Secret(&f.fieldsText, "fields", `Object to merge into each /meta/ message, for a server that takes credentials there, as in `+
+		`'{"ext":{"user":"test{n}","key":"secret"}}'. {n} counts the clients from 1. It never goes into a publish.`).AlsoFlag("JSON")
 }
 
 func (f *clientFlags) declareLogin(s *cli.Settings) {
@@ -56,7 +61,7 @@ func (f *clientFlags) declareLogin(s *cli.Settings) {
 }
 
 func (f *clientFlags) check() error {
-	var caErr, headerErr error
+	var caErr, headerErr, fieldsErr error
 	f.config, caErr = tlsfiles.Client(f.caFile)
 	if caErr != nil {
 		caErr = fmt.Errorf("--ca-file: %w", caErr)
@@ -67,7 +72,11 @@ func (f *clientFlags) check() error {
 	}
 	f.header, headerErr = parseHeaders(f.headerLines)
 	_, tokenErr := crowd.Authorize(f.header, nil, f.token)
-	return errors.Join(caErr, headerErr, tokenErr, loginErr)
+	f.fields, fieldsErr = metafields.Parse(f.fieldsText)
+	if fieldsErr != nil {
+		fieldsErr = fmt.Errorf("--fields or HALLEY_FIELDS: %w", fieldsErr)
+	}
+	return errors.Join(caErr, headerErr, tokenErr, loginErr, fieldsErr)
 }
 
 // authorizeURL returns a URL from the command line without its user, and the header of requests to it.
@@ -97,8 +106,8 @@ func (f *clientFlags) logIn(ctx context.Context, address string, user int) (*cro
 	return browser.Cookies, browser.LogIn(ctx, f.login, user)
 }
 
-// newClient creates a client with the cookies of a login, which may be nil. It can fail only because of the command line.
-func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies *crowd.Jar) (*client.Client, error) {
+// newClient creates the client of a user with the cookies of a login, which may be nil. It can fail only because of the command line.
+func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies *crowd.Jar, user int) (*client.Client, error) {
 	u, header, err := f.authorizeURL(cfg.URL)
 	if err != nil {
 		return nil, err
@@ -106,6 +115,7 @@ func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies 
 	cookies.AddTo(header)
 	cfg.Proxy = cli.Proxy(ctx, f.hasCredentials(cfg.URL))
 	cfg.URL, cfg.Header, cfg.TLS = u.String(), header, f.config
+	cfg.MetaFields = f.fields.For(user)
 	cfg.Dial = testhook.DialFunc(ctx)
 	c, err := client.New(cfg)
 	if err != nil {
@@ -152,9 +162,30 @@ func addHeader(header http.Header, line string) error {
 	return nil
 }
 
+// concealedError is an error whose text lacks the values of --fields.
+type concealedError struct {
+	cause  error
+	fields *metafields.Template
+}
+
+func (e concealedError) Error() string { return e.fields.Hide(e.cause.Error()) }
+func (e concealedError) Unwrap() error { return e.cause }
+
 // explainError adds the likely cure to the error of a tool that a server has turned away.
 func (f *clientFlags) explainError(address string, err error) error {
-	err = cmp.Or(redirectError(address, err), err)
+	if err == nil {
+		return nil
+	}
+	err = f.explainDenial(address, concealedError{cmp.Or(redirectError(address, err), err), f.fields})
+	hasOtherCredentials := f.fields == nil && f.hasCredentials(address)
+	if isRefusedInBayeux(err) && !hasOtherCredentials {
+		return fmt.Errorf("%w; %s", err, crowd.FieldsAdvice)
+	}
+	return err
+}
+
+// explainDenial adds the cures that lie in tokens, cookies and logins.
+func (f *clientFlags) explainDenial(address string, err error) error {
 	var origin string
 	if f.header.Get("Origin") == "" {
 		origin = "; a comet takes a cookie only with --header 'Origin: SITE'"
@@ -183,6 +214,17 @@ func (f *clientFlags) adviseLogin() string {
 	return advice
 }
 
+// isRefusedInBayeux reports whether a handshake or a subscribe has got the code with which servers refuse credentials.
+func isRefusedInBayeux(err error) bool {
+	var reason string
+	if reply, ok := errors.AsType[*client.ReplyError](err); ok && bayeux.KindOf(reply.Channel) == bayeux.Meta {
+		reason = reply.Text
+	} else if reply, ok := errors.AsType[*crowd.RefusedError](err); ok {
+		reason = reply.Reason
+	}
+	return strings.HasPrefix(reason, "401:") || strings.HasPrefix(reason, "403:")
+}
+
 // isDenial is [crowd.IsDenial] for the errors of all tools.
 func isDenial(err error) bool {
 	if status, ok := errors.AsType[*client.StatusError](err); ok {
@@ -194,12 +236,12 @@ func isDenial(err error) bool {
 	return crowd.IsDenial(err) || errors.Is(err, chaos.ErrDenied)
 }
 
-// hasCredentials reports whether there is a token, a login, a user in the URL, or a header that might stand for one.
+// hasCredentials reports whether there is a token, fields, a login, a user in the URL, or a header that might stand for one.
 func (f *clientFlags) hasCredentials(address string) bool {
 	u, err := url.Parse(address)
 	hasOtherHeader := len(f.header) > len(f.header["Host"])
 	hasUserInURL := err == nil && u.User != nil
-	return f.token != "" || len(f.login) > 0 || hasOtherHeader || hasUserInURL
+	return f.token != "" || f.fields != nil || len(f.login) > 0 || hasOtherHeader || hasUserInURL
 }
 
 // redirectError returns an error with the URL that a server redirects to, or nil if it does not. The

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 const (
 	clients    = 24
 	rooms      = 4
-	publishers = 4
+	publishers = rooms
 	sessions   = clients + publishers
 	published  = 80 // messages, in a second unless the run has a fault
 )
@@ -47,7 +47,7 @@ func begin(t *testing.T, url string, args ...string) *run {
 	t.Helper()
 	r := &run{}
 	r.Process = proc.Start(t, proc.Spec{Name: "comet chaos", Path: proc.Program(t, "comet"), OnLine: r.line, Args: append([]string{
-		"chaos", "--json", "--clients", fmt.Sprint(clients), "--rooms", fmt.Sprint(rooms), "--publishers", fmt.Sprint(publishers), "--rate", fmt.Sprint(published),
+		"chaos", "--json", "--clients", fmt.Sprint(clients), "--rooms", fmt.Sprint(rooms), "--rate", fmt.Sprint(published),
 		"--duration", "1s", "--settle", "300ms", "--grace", "30s", url,
 		"--arrivals", "0", // the tests compare the report with the servers' counts of sessions
 	}, args...)})
@@ -100,8 +100,13 @@ func killing(t *testing.T, p *proc.Process) (command string, now func()) {
 // report waits for the end of the run.
 func (r *run) report(t *testing.T) *chaos.Report {
 	t.Helper()
-	if status := r.Wait(patience); status != 0 {
-		t.Fatalf("comet chaos ended with status %d", status)
+	return r.reportWithStatus(t, 0)
+}
+
+func (r *run) reportWithStatus(t *testing.T, want int) *chaos.Report {
+	t.Helper()
+	if status := r.Wait(patience); status != want {
+		t.Fatalf("comet chaos ended with status %d, want %d", status, want)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

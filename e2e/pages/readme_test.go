@@ -76,6 +76,17 @@ func TestTryHalley(t *testing.T) {
 	a.reports(commands(restart[1])[0]+" --expect missed=0"+fewerClients, "continued on another comet")
 }
 
+func TestFailoverOfAGuardedService(t *testing.T) {
+	proc.Repeats(t, "TestGuardedComets of package chaos")
+	proc.NeedMachine(t)
+	a := &application{page: open(t, "failover.md", "85"), env: []string{"HALLEY_API_TOKEN=" + strings.Repeat("t", 32)}}
+	blocks := a.blocks("## Test a guarded service")
+	start := strings.NewReplacer("victim=$!", "true", "balancer --listen", "balancer --admin 127.0.0.1:9090 --listen").Replace(blocks[0])
+	victim := a.doBlocks([]string{start})[0]
+	a.awaitTwoServers()
+	a.reports(strings.Replace(commands(blocks[1])[0], "$victim", strconv.Itoa(victim.PID()), 1), "all came back")
+}
+
 // commands returns the commands of a block, each on one line.
 func commands(block string) []string {
 	return strings.Split(strings.TrimSpace(strings.ReplaceAll(block, "\\\n", "")), "\n")

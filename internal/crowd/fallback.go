@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/metafields"
 )
 
 // FallbackNotice tells the user that [Dialer.OffersOnlyLongPolling] has changed the transport.
@@ -14,13 +15,13 @@ const FallbackNotice = "The server does not accept WebSockets, so all clients us
 
 // OffersOnlyLongPolling reports whether a WebSocket upgrade fails both before and after a successful handshake over HTTP.
 // Real clients fall back to long-polling then. Any other failure is left for the run to report.
-func (d *Dialer) OffersOnlyLongPolling(ctx context.Context, login Login) bool {
+func (d *Dialer) OffersOnlyLongPolling(ctx context.Context, login Login, fields *metafields.Template) bool {
 	cookies := &Jar{}
 	if d.LogIn(ctx, login, 1, 0, cookies) != nil || !d.upgradeFails(ctx, cookies) {
 		return false
 	}
 	var s Session
-	s.Init(probeClient{d.timeout}, Options{})
+	s.Init(probeClient{d.timeout}, Options{Fields: fields, User: 1})
 	defer context.AfterFunc(ctx, s.Interrupt)()
 	defer s.HangUp()
 	if s.Dial(ctx, d, LongPolling, 0, cookies) != nil || s.Handshake() != nil {

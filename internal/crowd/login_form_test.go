@@ -59,10 +59,10 @@ func TestLoginWithACSRFToken(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if !d.OffersOnlyLongPolling(testenv.Context(t), login) {
+		if !d.OffersOnlyLongPolling(testenv.Context(t), login, nil) {
 			t.Error("the handshake after the login failed")
 		}
-		if d.OffersOnlyLongPolling(testenv.Context(t), nil) {
+		if d.OffersOnlyLongPolling(testenv.Context(t), nil, nil) {
 			t.Error("a server that denies both transports is taken for one without WebSockets")
 		}
 	})
@@ -91,7 +91,7 @@ func TestNoFallbackForAServerThatWasStarting(t *testing.T) {
 			}
 			server.ServeHTTP(w, r)
 		}))
-		if dialer(t, s.URL+"/cometd", nil, "").OffersOnlyLongPolling(testenv.Context(t), nil) {
+		if dialer(t, s.URL+"/cometd", nil, "").OffersOnlyLongPolling(testenv.Context(t), nil, nil) {
 			t.Error("got long-polling after one 503, want WebSockets")
 		}
 	})

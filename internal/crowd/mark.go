@@ -3,6 +3,7 @@ package crowd
 import (
 	"bytes"
 	"crypto/rand"
+	"iter"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +14,7 @@ const MinSize = 64
 
 // Marks writes and finds the data of a run's messages.
 type Marks struct {
-	prefix []byte // `"hRUN-`
+	prefix []byte // hRUN-
 	size   int
 }
 
@@ -26,7 +27,7 @@ type Mark struct {
 
 // NewMarks returns the marks of a run, whose data is size bytes long as JSON.
 func NewMarks(run string, size int) *Marks {
-	return &Marks{prefix: []byte(`"h` + run + "-"), size: size}
+	return &Marks{prefix: []byte("h" + run + "-"), size: size}
 }
 
 // NewRunName draws the name of a run: eight letters and digits.
@@ -35,6 +36,7 @@ func NewRunName() string { return strings.ToLower(rand.Text()[:8]) }
 // Append appends the data of a message as JSON.
 func (ms *Marks) Append(dst []byte, m Mark) []byte {
 	start := len(dst)
+	dst = append(dst, '"')
 	dst = append(dst, ms.prefix...)
 	dst = strconv.AppendInt(dst, int64(m.Room), 10)
 	dst = append(dst, '-')
@@ -63,6 +65,16 @@ func (ms *Marks) Next(text []byte) (m Mark, rest []byte, found bool) {
 		sent, after, ok3 := cutNumber(after)
 		if ok1 && ok2 && ok3 && room < MaxClients {
 			return Mark{Room: int(room), Seq: seq, Sent: time.Duration(sent)}, after, true
+		}
+	}
+}
+
+// All returns the marks in a text, in order.
+func (ms *Marks) All(text []byte) iter.Seq[Mark] {
+	return func(yield func(Mark) bool) {
+		m, rest, found := ms.Next(text)
+		for found && yield(m) {
+			m, rest, found = ms.Next(rest)
 		}
 	}
 }

@@ -103,3 +103,6 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 	return context.Cause(ctx)
 }
+
+// ExitUnconfirmed is the exit status of a command that has read all lines to publish, but got no confirmation for some.
+const ExitUnconfirmed = 3

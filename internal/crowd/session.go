@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/internal/metafields"
 )
 
 // Client is the owner of a [Session], which calls it back.
@@ -38,6 +39,8 @@ type Session struct {
 	timer   *time.Timer // sends the next connect after the interval, or nil
 	held    atomic.Bool
 	ext     extensions
+	fields  *metafields.Template
+	user    int
 
 	lastID    int64 // of an imitation's requests
 	received  int64 // by ConnectByCount, in this session
@@ -58,12 +61,17 @@ type Options struct {
 	Resume func(resume.Gap)
 	// Imitation makes the session behave like Halley's browser client. Do not combine it with Ack or Resume.
 	Imitation Imitation
+	// Fields are added to each /meta/ message, with User as their {n}.
+	Fields *metafields.Template
+	User   int
 }
 
 // Init prepares a session, which is part of its client in order to save memory.
 func (s *Session) Init(c Client, o Options) {
 	s.client, s.Advice, s.keepAdvice, s.ext.wantAck = c, defaultAdvice, o.KeepAdvice, o.Ack || o.Imitation == ConnectByBatch
 	s.imitation = o.Imitation
+	s.fields = o.Fields
+	s.user = o.User
 	if o.Resume != nil {
 		s.ext.resumer = &resumer{onGap: o.Resume}
 	}
@@ -173,7 +181,7 @@ func (s *Session) Disconnect(ctx context.Context, timeout time.Duration) (confir
 		defer context.AfterFunc(ctx, p.Link.Close)()
 		defer p.Link.Close()
 	}
-	if p.Send(request) != nil {
+	if p.Send(s.addFields(request)) != nil {
 		return false // a dead connection needs no goodbye
 	}
 	replies, _ := p.Replies()
@@ -221,12 +229,16 @@ func (s *Session) encodeHeldConnect() []byte {
 // requests itself. The id comes first as with CometD's clients, because a balancer takes a client that puts it last for Faye's.
 func (s *Session) encodeRequest(id, channel, fields string, args ...any) []byte {
 	if s.imitation != NoImitation {
-		return s.imitateRequest(channel, fields, args...)
+		return s.addFields(s.imitateRequest(channel, fields, args...))
 	}
 	b := append(make([]byte, 0, 192), `[{"id":"`...)
 	b = append(append(b, id...), `","channel":"`...)
 	b = append(append(b, channel...), `",`...)
-	return append(s.ext.appendExt(fmt.Appendf(b, fields, args...), channel), "}]"...)
+	return s.addFields(append(s.ext.appendExt(fmt.Appendf(b, fields, args...), channel), "}]"...))
+}
+
+func (s *Session) addFields(request []byte) []byte {
+	return metafields.Add(request, s.fields.For(s.user))
 }
 
 // roundTrip sends a request and waits for its successful reply.

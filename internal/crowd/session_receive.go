@@ -38,6 +38,9 @@ func IsRefusedSubscribe(err error) bool {
 // ChannelAdvice is the likely fix if a server refuses all subscribes or publishes.
 const ChannelAdvice = "choose a --channel on which these clients may subscribe and publish"
 
+// FieldsAdvice is a possible fix if a server refuses all handshakes or subscribes.
+const FieldsAdvice = "credentials in Bayeux messages need the right --fields"
+
 // Other answers with which a session cannot go on.
 var (
 	ErrDisconnected = errors.New("the server has disconnected the session")
@@ -86,7 +89,7 @@ func (s *Session) findReply(f frame, channel string) (reply *bayeux.Message, _ e
 			reply = m
 			s.ext.handleReply(m)
 		case m.Channel == channel || (reconnect == bayeux.ReconnectHandshake && bayeux.KindOf(m.Channel) == bayeux.Meta):
-			return reply, &RefusedError{m.Error, reconnect}
+			return reply, &RefusedError{s.fields.Hide(m.Error), reconnect}
 		}
 	}
 	if reply == nil && !s.Link.Duplex() {

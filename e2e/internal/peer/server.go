@@ -29,6 +29,12 @@ func StartFayeWithRedis(tb testing.TB, listen, redis string, timeout int) *Plain
 	return startPlain(tb, "faye", "node", "faye-redis", "server.js", "--listen", listen, "--redis", redis, "--timeout", strconv.Itoa(timeout))
 }
 
+// StartGuardedFaye starts Faye's server with a guarded subscribe. It takes its messages only from the Redis at an address.
+func StartGuardedFaye(tb testing.TB, redis string) *Plain {
+	tb.Helper()
+	return startPlain(tb, "faye", "node", "faye-redis", "guarded.js", "--redis", redis)
+}
+
 // StartJavaServer starts CometD's Java server without Oort, which holds a connect for so
 // many seconds.
 func StartJavaServer(tb testing.TB, timeout int) *Plain {

@@ -20,6 +20,9 @@
 // publisher without a session holds its messages back, like an application that must not lose any. All
 // times are measured from when a message was due, so they include that wait.
 //
+// With [Config.PublishWith], a command takes the place of all publishers, and each line that it is given counts as taken
+// (run_command.go).
+//
 // New clients arrive throughout the run, and are counted apart from the others (arrivals.go).
 //
 // # What is counted

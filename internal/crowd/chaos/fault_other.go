@@ -2,9 +2,17 @@
 
 package chaos
 
-import "syscall"
+import (
+	"os"
+	"syscall"
+)
 
 // Process groups are used only on Unix.
 
 func ownProcessGroup() *syscall.SysProcAttr { return nil }
-func killGroup(int)                         {}
+
+func killGroup(leader int) {
+	if p, err := os.FindProcess(leader); err == nil {
+		_ = p.Kill() // It may have ended.
+	}
+}

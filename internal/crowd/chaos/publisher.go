@@ -109,6 +109,11 @@ const resendPause = 100 * time.Millisecond
 // dueAt returns when the publisher's nth message is due.
 func (p *publisher) dueAt(n int64) time.Duration { return p.first + time.Duration(n)*p.step }
 
+// nthMessage returns the room of the publisher's nth message, and its number there.
+func (p *publisher) nthMessage(n int64) (to *room, seq int64) {
+	return p.rooms[n%int64(len(p.rooms))], n / int64(len(p.rooms))
+}
+
 const (
 	maxBatchBytes = 16 << 10 // well below what servers accept in one request by default
 	envelopeBytes = 128      // about what a publish takes beside its data
@@ -129,7 +134,7 @@ func (p *publisher) batchLimit(l crowd.Link) int {
 // dueMessages returns up to limit messages from the nth on that are due by now, and before end.
 func (p *publisher) dueMessages(n int64, end time.Duration, limit int) (batch []crowd.Message) {
 	for now := p.run.now(); len(batch) < limit && p.dueAt(n) <= now && p.dueAt(n) < end; n++ {
-		to, seq := p.rooms[n%int64(len(p.rooms))], n/int64(len(p.rooms))
+		to, seq := p.nthMessage(n)
 		batch = append(batch, crowd.Message{To: &to.Room, Seq: seq, Sent: to.dueAt(seq)})
 	}
 	return batch

@@ -191,7 +191,7 @@ func TestSentencesOfMoves(t *testing.T) {
 }
 
 func TestHeadlineWhenNothingWasMissed(t *testing.T) {
-	for delivered, want := range map[int64]string{0: "Nothing was delivered, so the run has failed", 1200: "The longest silence was 0.0 ms, and none of 1,200 deliveries were missed"} {
+	for delivered, want := range map[int64]string{0: "Nothing was delivered, so the run has failed; if only your backend may publish, use --publish-with", 1200: "The longest silence was 0.0 ms, and none of 1,200 deliveries were missed"} {
 		var r Report
 		r.Total.Delivered = delivered
 		if got := r.headline(); got != want {

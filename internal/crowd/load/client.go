@@ -30,7 +30,7 @@ func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
 // openClient makes a client and its session, up to the connect that the server holds.
 func (r *run) openClient(ctx context.Context, number int, in *room) (*client, error) {
 	c := &client{run: r, number: number, room: in}
-	options := crowd.Options{KeepAdvice: true}
+	options := crowd.Options{KeepAdvice: true, Fields: r.cfg.Fields, User: number + 1}
 	if in != nil {
 		options.Imitation = r.cfg.Subscribers
 	}

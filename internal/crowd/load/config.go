@@ -8,6 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/metafields"
 )
 
 // Transport is how clients and publishers are connected.
@@ -31,6 +32,9 @@ type Config struct {
 
 	// Token is sent on every connection as Authorization: Bearer. Default: none.
 	Token string
+
+	// Fields [fields] are added to each /meta/ message. Default: none.
+	Fields *metafields.Template
 
 	// Header [header] is sent on every connection. Default: none.
 	Header http.Header

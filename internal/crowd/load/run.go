@@ -82,7 +82,7 @@ func newRun(ctx context.Context, cfg Config) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
-	fellBack := cfg.Fallback && dialer.OffersOnlyLongPolling(ctx, nil)
+	fellBack := cfg.Fallback && dialer.OffersOnlyLongPolling(ctx, nil, cfg.Fields)
 	if fellBack {
 		cfg.Transport = LongPolling
 	}
@@ -177,7 +177,7 @@ func (r *run) readMemory(into *int64) (err error) {
 
 // countLostClient counts a client that failed to connect or dropped out.
 func (r *run) countLostClient(err error) {
-	reason := crowd.ErrorText(err)
+	reason := r.cfg.Fields.Hide(crowd.ErrorText(err))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gone[reason]++

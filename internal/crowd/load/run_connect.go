@@ -95,7 +95,7 @@ func (r *run) countReply(m *bayeux.Message) {
 	room.countRefusal(seq)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.refused[m.Error]++
+	r.refused[r.cfg.Fields.Hide(m.Error)]++
 }
 
 // What frozen clients are sent before the load begins: more than the buffers of a

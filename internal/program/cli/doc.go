@@ -26,7 +26,7 @@
 // Secrets are set only by environment variables: HALLEY_OORT_SECRET holds the secret, or
 // HALLEY_OORT_SECRET_FILE the name of a file with it. White space around it is not part of it.
 // If neither is set, HALLEY_OORT_SECRET_AUTO_FILE may name a file, which is created with a random
-// secret if it is missing. No message contains a secret.
+// secret if it is missing. No message contains a secret. See also [Setting.AlsoFlag].
 //
 // A duration is written as in Go (1m30s), with days (30d), or as a number of milliseconds, a size as a number of
 // bytes, KiB, MB and so on. The entries of a list are separated by commas; a flag can be repeated,

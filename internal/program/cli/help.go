@@ -105,7 +105,11 @@ func (p *Program) writeCommandHelp(w io.Writer, cmd Command) {
 	if len(secrets) > 0 {
 		b.WriteString("\nSecrets, set by an environment variable. Append _FILE to its name to read the\nsecret from a file:\n")
 		for _, set := range secrets {
-			fmt.Fprintf(&b, "  %s\n", set.envName())
+			heading := set.envName()
+			if set.alsoFlag {
+				heading += ", or --" + set.name + " " + set.unit
+			}
+			fmt.Fprintf(&b, "  %s\n", heading)
 			writeWrapped(&b, "      ", set.usage)
 		}
 	}

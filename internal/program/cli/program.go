@@ -263,5 +263,16 @@ func (p *Program) reportError(call Call, err error) int {
 	}
 	// Errors from the package that the program is named after may already have this prefix.
 	fmt.Fprintf(call.Stderr, "%s: %s\n", p.Name, strings.TrimPrefix(err.Error(), p.Name+": "))
+	if own, ok := errors.AsType[statusError](err); ok {
+		return own.status
+	}
 	return ExitFailed
+}
+
+// WithStatus returns an error with which the program exits with another status than [ExitFailed].
+func WithStatus(status int, err error) error { return statusError{err, status} }
+
+type statusError struct {
+	error
+	status int
 }

@@ -41,7 +41,7 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  *
  * <p>Options: {@code --listen HOST:PORT} (port 0 takes a free one), {@code --secret TEXT},
  * {@code --observe CHANNEL,...}, {@code --cloud URL,...}, {@code --timeout MS}, {@code --seti true},
- * and with that {@code --application FIRST-TICKET}, which runs an {@link Application}.</p>
+ * and with that {@code --application FIRST-TICKET}, which runs an {@link Application}. {@code --orders PIPE} makes it a {@link Shop}.</p>
  *
  * <p>It prints one JSON object a line on stdout: {@code ready} with its URL and Oort id,
  * {@code joined} and {@code left} with the other's, {@code refused} for each handshake with the Oort
@@ -90,6 +90,9 @@ public final class OortNode {
         context.addServlet(holder, "/oort-configuration");
 
         server.start();
+        if (options.containsKey("orders")) {
+            Shop.open(oort.node, options.get("orders"));
+        }
         emit("ready", "url", url, "oortId", oort.node.getId());
 
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
