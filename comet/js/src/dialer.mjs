@@ -24,7 +24,7 @@ export class Dialer {
         /** @type {Link | undefined} One of the first transport, which is to replace the link. */
         this.spare = undefined;
         this.spareOpenedAt = 0;
-        /** The spare has answered its probe, or has got none. */
+        /** The spare follows one that has answered a probe, or needs no probe. */
         this.isSpareUsable = false;
         /** The transport of the link, or of the next one. */
         this.index = 0;
@@ -99,8 +99,11 @@ export class Dialer {
             receive: (text) => {
                 if (link === this.link) {
                     this.events.receive(text);
-                } else if (link === this.spare) {
+                } else if (link === this.spare && !this.isSpareUsable) {
+                    // A balancer finds the session by a WebSocket's first message, and the probe has named none.
+                    this.spare = this.openLink(0);
                     this.isSpareUsable = true;
+                    link.close();
                 }
             },
             fail: (error) => {

@@ -203,6 +203,25 @@ for (const server of ['a comet', 'another server']) {
     });
 }
 
+withBoth('the WebSocket to which a poller returns begins by naming its session', async () => {
+    const {comet} = await open({}, (c) => {
+        c.network.websocket = 'refuses';
+    });
+    const openSocket = comet.openSocket.bind(comet);
+    /** @type {string[]} */
+    let sentOnLatest = [];
+    comet.openSocket = (url) => {
+        const socket = openSocket(url);
+        const {send} = socket;
+        sentOnLatest = [];
+        return Object.assign(socket, {send: (/** @type {string} */ text) => sentOnLatest.push(text) && send(text)});
+    };
+    comet.network.websocket = 'up';
+    await settle(120_000);
+    assert.match(sentOnLatest[0], /"clientId"/);
+    assert.equal(comet.sessions, 1);
+});
+
 overBoth('the state names the comet to which the session has moved', async (options) => {
     const {client, comet} = await open(options);
     comet.release?.({ext: {'halley.move': {comet: 'b'}}});
