@@ -38,11 +38,13 @@ func withHolds(t *testing.T, change func(*Config), test func(*testing.T, *holdSc
 			server.SetCloud(s.cloud)
 			server.SetPolicy(strict{subscribe: judge})
 		})
+		defer func() { // This ends the subscribes that are still undecided.
+			for _, left := range s.sessions.all() {
+				left.asPublic().Expire()
+			}
+			s.check()
+		}()
 		test(t, s)
-		for _, left := range s.sessions.all() {
-			left.asPublic().Expire()
-		}
-		s.check()
 	})
 }
 
@@ -236,12 +238,16 @@ func TestDurableSubscriptionBeginsAtItsEarlyConfirmation(t *testing.T) {
 		time.Sleep(time.Second)
 		s.publish(0, "/d")
 		time.Sleep(time.Second)
-		plain, replaying := s.connected("/d"), s.connected()
+		plain, replaying := s.connected("/d"), s.connected("/*")
 		s.post(replaying, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/d","ext":{"replay":{"/d":-1}}}]`)
 		s.publish(0, "/d", "/d")
 		time.Sleep(100 * time.Millisecond)
 		s.decide(true, "/d")
 		s.expect(plain, "2 3")
-		mustHold(s.tb, s.post(replaying, connectBody), `"n":2,"pad":"","event"`, `"n":3,"pad":"","event"`)
+		got := s.post(replaying, connectBody)
+		mustHold(s.tb, got, `"n":2,"pad":"","event"`, `"n":3,"pad":"","event"`)
+		if strings.Count(got, `"n":`) != 2 {
+			s.tb.Errorf("got %s, want no copies from the hold of the pattern", got)
+		}
 	})
 }
