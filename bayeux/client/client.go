@@ -191,6 +191,11 @@ func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]R
 	if s.conn == nil {
 		return nil, ErrNoSession
 	}
+	select {
+	case <-s.conn.broken(): // Run has yet to notice.
+		return nil, ErrNoSession
+	default:
+	}
 	msgs, added := make([]wireMessage, len(reqs)), 0
 	for i := range reqs {
 		msgs[i] = reqs[i].encode(c.nextID(), s.id)

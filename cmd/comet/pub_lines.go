@@ -52,9 +52,10 @@ type linePublisher struct {
 	warnings io.Writer
 
 	failingSince time.Time // This is zero unless the last attempt was repeatable.
+	gaveUpAt     time.Time
 }
 
-// publishAll goes on after a line that stays unconfirmed. It stops if no server has been reached yet, as with a wrong URL.
+// publishAll goes on after a line that stays unconfirmed. It stops if all attempts at the first one fail, as with a wrong URL.
 func (p *linePublisher) publishAll(ctx context.Context, input io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,7 +81,9 @@ func (p *linePublisher) publishAll(ctx context.Context, input io.Reader) error {
 		case result == confirmed:
 		case ctx.Err() != nil:
 			return fmt.Errorf("interrupted at line %d, which is unconfirmed", l.number)
-		case result == refused, result == repeatable && sent == 0:
+		case result == repeatable && sent == 0:
+			return fmt.Errorf("stopped at line %d, which is unconfirmed: %w", l.number, err)
+		case result == refused:
 			return fmt.Errorf("stopped at line %d: %w", l.number, err)
 		default:
 			unconfirmed++
@@ -93,6 +96,9 @@ func (p *linePublisher) publishAll(ctx context.Context, input io.Reader) error {
 // publish repeats a line for as long as that is safe. The timeout is for a whole outage, after which each line gets one attempt.
 // Otherwise a dead service would hold up each of thousands of lines.
 func (p *linePublisher) publish(ctx context.Context, l line) (outcome, error) {
+	if mayHaveRecovered := time.Since(p.gaveUpAt) > p.timeout; mayHaveRecovered {
+		p.failingSince = time.Time{}
+	}
 	for {
 		result, err := p.attemptOnce(ctx, l)
 		if result != repeatable {
@@ -103,6 +109,7 @@ func (p *linePublisher) publish(ctx context.Context, l line) (outcome, error) {
 			p.failingSince = time.Now()
 		}
 		if time.Since(p.failingSince) >= p.timeout || !sleep.For(ctx, repeatPause) {
+			p.gaveUpAt = time.Now()
 			return result, timeoutError(p.timeout, err)
 		}
 	}

@@ -121,6 +121,8 @@ func (e *apiError) Error() string {
 		return fmt.Sprintf("HTTP status %d: %s", e.status, escape.Text(e.message))
 	case e.status == http.StatusRequestEntityTooLarge:
 		return "the message is too large"
+	case e.status >= http.StatusInternalServerError:
+		return fmt.Sprintf("HTTP status %d, and not from the API: no comet with HALLEY_API_TOKEN is available", e.status)
 	}
 	return fmt.Sprintf("HTTP status %d, and not from the API: do the comets have HALLEY_API_TOKEN?", e.status)
 }

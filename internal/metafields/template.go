@@ -85,8 +85,10 @@ func valuePatterns(value any) (patterns []string) {
 		}
 	case string:
 		if isTrivial := strings.TrimSpace(value) == "" || value == markerNumber; !isTrivial {
-			quoted := strconv.Quote(value)
-			return []string{textPattern(value), textPattern(quoted[1 : len(quoted)-1])}
+			patterns = append(patterns, textPattern(value))
+			for _, quoted := range []string{strconv.Quote(value), strconv.QuoteToASCII(value)} {
+				patterns = append(patterns, textPattern(quoted[1:len(quoted)-1]))
+			}
 		}
 	}
 	return patterns
