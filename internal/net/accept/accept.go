@@ -6,6 +6,7 @@ package accept
 import (
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -27,7 +28,7 @@ type Listener struct {
 	close     func() error
 }
 
-// WithRetry wraps ln in a Listener. failed is called for each temporary failure, before the pause. It
+// WithRetry wraps ln in a Listener. failed is called for each lack of room, before the pause. It
 // should free resources or log a rate-limited warning.
 func WithRetry(ln net.Listener, failed func(error)) *Listener {
 	l := &Listener{Listener: ln, onFailure: failed, closed: make(chan struct{})}
@@ -42,10 +43,14 @@ func WithRetry(ln net.Listener, failed func(error)) *Listener {
 func (l *Listener) Accept() (net.Conn, error) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		conn, err := l.Listener.Accept()
-		if err == nil || !isTemporary(err) {
-			return conn, err
+		switch {
+		case err == nil:
+			return conn, nil
+		case isAmong(err, lackErrors):
+			l.onFailure(err)
+		case !isAmong(err, networkErrors):
+			return nil, err
 		}
-		l.onFailure(err)
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
@@ -59,12 +64,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 // Close closes the listener, and ends a pause.
 func (l *Listener) Close() error { return l.close() }
 
-// isTemporary reports whether Accept may succeed when retried after err.
-func isTemporary(err error) bool {
-	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED, syscall.EINTR} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+// lackErrors show that there is no room for a connection, or that Accept was disturbed.
+var lackErrors = []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED, syscall.EINTR}
+
+func isAmong(err error, all []error) bool {
+	return slices.ContainsFunc(all, func(one error) bool { return errors.Is(err, one) })
 }

@@ -42,6 +42,7 @@ func TestResolve(t *testing.T) {
 		{"public, of both kinds", ":8080", lo + "eth0=2001:db8::1/64 eth0=8.8.8.8/24", false, "8.8.8.8:8080", ""},
 		{"public, IPv6", ":8080", lo + "eth0=2001:db8::1/64 eth0=fe80::1/64", true, "[2001:db8::1]:8080", ""},
 		{"beside Docker's bridges", ":8080", lo + "docker0=172.17.0.1/16 br-0123456789ab=172.18.0.1/16 eth0=8.8.8.8/24", true, "8.8.8.8:8080", ""},
+		{"beside Swarm's bridge", ":8080", lo + "docker_gwbridge=172.18.0.1/16 eth0=8.8.8.8/24", true, "8.8.8.8:8080", ""},
 		{"Docker's bridge alone", ":8080", lo + "docker0=172.17.0.1/16 eth0=fe80::1/64", false, "172.17.0.1:8080", ""},
 		{"Docker's bridge, asked for", "docker0:8080", one + " docker0=172.17.0.1/16", false, "172.17.0.1:8080", ""},
 		{"one on two interfaces", ":8080", lo + "eth0=10.1.2.3/16 macvlan0=10.1.2.3/16", false, "10.1.2.3:8080", ""},
