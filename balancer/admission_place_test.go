@@ -266,3 +266,20 @@ func TestCrowdAtAQuickServerIsNotRefusedWhenItsWaitEnds(t *testing.T) {
 		})
 	}
 }
+
+func TestUnreadableRepliesLetTheWindowGrow(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		took := map[string]time.Duration{}
+		for _, encoding := range []string{"identity", "br"} {
+			took[encoding] = startWithComets(t, crowdConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+				time.Sleep(500 * time.Millisecond)
+				w.Header().Set("Content-Encoding", encoding)
+				respondChunked(http.StatusOK, acceptedHandshake)(w, r)
+			})).handshakeTogether(150)
+		}
+		if took["br"] > took["identity"]+time.Second {
+			t.Errorf("all were in after %v, want no delay through the encoding", took)
+		}
+	})
+}

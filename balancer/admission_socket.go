@@ -39,7 +39,7 @@ func (o *tunnelOwner) Admit(t *tunnel.Tunnel, p []byte) tunnel.Wait {
 	if o.hasTurn || conf.hasFixedRate() {
 		place := o.place
 		if !o.hasTurn && place == nil { // It need not wait, but drains go by the handshakes that have a place.
-			place = resourcesOf(o.comet).handshakes.Enter(o.address)
+			place = placesAt(o.comet, o.isFurtherPath).handshakes.Enter(o.address)
 		}
 		o.place = nil
 		o.hasTurn = false
@@ -98,7 +98,7 @@ func (w *socketWait) reserveTurn(conf *Config) {
 // since a refusal would only send the client to the next balancer's queue.
 func (w *socketWait) mayPass() bool {
 	if hasTurn := w.noTurn == "" && !time.Now().Before(w.turnAt); hasTurn && w.place == nil {
-		w.place = resourcesOf(w.owner.comet).handshakes.Reserve(w.owner.address)
+		w.place = placesAt(w.owner.comet, w.owner.isFurtherPath).handshakes.Reserve(w.owner.address)
 	}
 	if hasPlace := !w.place.IsWaiting() && !w.place.HasEnded(); hasPlace {
 		return true

@@ -35,7 +35,7 @@ type Limits struct {
 
 	// ConnectTimeout is how long a comet may hold a /meta/connect. Keep it above the comets' timeout (at most 30 s by
 	// default for CometD and Halley) plus network delays. It also limits pauses within a streamed answer. While the
-	// request body is being streamed too, it expires only if both directions pause for that long. Default 2 min.
+	// request body is being streamed too, it expires only if both directions pause for that long. Default 5 min.
 	ConnectTimeout time.Duration
 
 	// UpstreamTimeout is how long a comet may send nothing while it answers any other request.
@@ -76,7 +76,7 @@ func DefaultLimits() Limits {
 		IdleTimeout:     90 * time.Second,
 		DialTimeout:     time.Second,
 		Redial:          time.Second,
-		ConnectTimeout:  2 * time.Minute,
+		ConnectTimeout:  5 * time.Minute,
 		UpstreamTimeout: 30 * time.Second,
 		Hold:            2 * time.Second,
 		RetryMin:        2 * time.Second,

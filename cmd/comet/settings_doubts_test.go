@@ -133,3 +133,39 @@ func TestWarningAboutRulesKnowsOfAnonymousClients(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestGuardedCometWarnsOfTheBuiltInSecret(t *testing.T) {
+	t.Parallel()
+	const gossip = "\ngossip: 127.0.0.1:7946"
+	rules := "rules-file: " + written(t, "rules.yaml", "rules: [{channel: /a, allow: [subscribe], who: anyone}]\n")
+	for _, c := range []struct {
+		settings, secret string
+		want             bool
+	}{
+		{rules + gossip, "", true},
+		{"jwt-secret-file: " + written(t, "key", jwtSecret) + gossip, "", true},
+		{"backend-url: http://127.0.0.1:1" + gossip, "", true},
+		{rules + gossip, jwtSecret + ",loopback", true},
+		{rules + gossip, jwtSecret, false},
+		{rules, "", false},
+		{gossip, "", false},
+	} {
+		check := start(t, []string{"HALLEY_OORT_SECRET=" + c.secret}, nil, "config", "--check", written(t, "comet.yaml", c.settings))
+		check.wait()
+		if got := check.stderr.String(); strings.Contains(got, "set HALLEY_OORT_SECRET to") != c.want {
+			t.Errorf("%q with the secret %q: got %q, want a warning: %t", c.settings, c.secret, got, c.want)
+		}
+	}
+}
+
+func TestVariableInQuotesIsNamedWithoutItsValue(t *testing.T) {
+	t.Parallel()
+	env := []string{`HALLEY_API_TOKEN="` + jwtSecret + `"`, "HALLEY_ORIGINS='https://shop.example'\r", `HALLEY_ADMIN_TOKEN="` + jwtSecret}
+	check := start(t, env, nil, "config", "--check", written(t, "comet.yaml", "name: a"))
+	check.wait()
+	got := check.stderr.String()
+	namesBoth := strings.Contains(got, "HALLEY_API_TOKEN: the quotes") && strings.Contains(got, "HALLEY_ORIGINS: the quotes")
+	if !namesBoth || strings.Count(got, "the quotes") != 2 || strings.Contains(got, jwtSecret) {
+		t.Errorf("got %q, want one warning for each variable in quotes, and no secret", got)
+	}
+}

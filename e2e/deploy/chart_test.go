@@ -257,3 +257,11 @@ func TestValuesReachTheObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestReadinessProbeOutlastsTheStopDelay(t *testing.T) {
+	t.Parallel()
+	probe := containerOf(parse(t, render(t, "balancer: {stopDelaySeconds: 21}")).workloads().named(t, "halley-balancer")).Get("readinessProbe")
+	if seconds := (probe.Get("failureThreshold").Int() - 1) * probe.Get("periodSeconds").Int(); seconds < 21 {
+		t.Errorf("the probe may give up after %d s, want 21 s or more", seconds)
+	}
+}

@@ -30,6 +30,7 @@ func TestRealPods(t *testing.T) {
 	t.Run("first install and rollouts", func(t *testing.T) { installAndRollOut(onRealPods(t, node)) })
 	t.Run("comets and balancers at once", func(t *testing.T) { upgradeLosesNothing(onRealPods(t, node)) })
 	t.Run("upgrade from the released chart", func(t *testing.T) { upgradeKeepsMessages(onRealPods(t, node)) })
+	t.Run("a long stop delay", func(t *testing.T) { stopDelayServesANodePort(onRealPods(t, node)) })
 	t.Run("the balancer alone", func(t *testing.T) { frontOtherServers(onRealPods(t, node)) })
 }
 

@@ -100,6 +100,9 @@ func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
 	}
 	c = c.Current()
 	c.counts.CountFault(what)
+	if r.FurtherPath && what != FaultDial {
+		return
+	}
 	c.NoteFailed(KindBayeux)
 	if r.beginsSession() && what != FaultDial {
 		return // a check cannot tell whether handshakes work, so they have a rule of their own

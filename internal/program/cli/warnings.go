@@ -34,6 +34,16 @@ func (s *Settings) Warnings() (all []string) {
 	return all
 }
 
+// warnOfQuotes finds the quotes that a shell would have removed, but that docker run --env-file keeps. It does not show the value.
+func (s *Settings) warnOfQuotes(variable string, lookup func(string) (string, bool)) {
+	text, _ := lookup(variable)
+	text = strings.TrimSpace(text)
+	isQuoted := len(text) >= 2 && text[0] == text[len(text)-1] && (text[0] == '"' || text[0] == '\'')
+	if isQuoted {
+		s.tolerated = append(s.tolerated, fmt.Errorf("%s: the quotes around the value count as part of it; remove them", variable))
+	}
+}
+
 // warnUnlessStrict returns err for config --check, and otherwise keeps it as a warning. This is for mistakes with which
 // programs have always started.
 func (s *Settings) warnUnlessStrict(err error) error {

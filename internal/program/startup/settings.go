@@ -76,6 +76,7 @@ func (s *Settings) DeclareAdmin(routes string) {
 // Clients points to what both programs can set for their clients.
 type Clients struct {
 	Path                                   *string
+	HasSeveralPaths                        bool
 	Origins, CORSHeaders                   *[]string
 	ReadTimeout, WriteTimeout, IdleTimeout *time.Duration
 	Cookie                                 *bayeux.Cookie
@@ -83,7 +84,12 @@ type Clients struct {
 
 // Declare binds the settings.
 func (c Clients) Declare(s *cli.Settings) {
-	s.String(c.Path, "path", "PATH", "URL path of the Bayeux endpoint. Requests for paths below it also count as Bayeux requests.")
+	const pathUsage = "URL path of the Bayeux endpoint. Requests for paths below it also count as Bayeux requests."
+	if c.HasSeveralPaths {
+		s.JoinedList(c.Path, "path", "PATH", pathUsage+" Of several endpoints, the first decides whether a server is healthy.")
+	} else {
+		s.String(c.Path, "path", "PATH", pathUsage)
+	}
 	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example. The value * "+
 		"allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. "+
 		"If empty, only pages from the same host are allowed. Halley's comets refuse other origins. The balancer uses the list "+

@@ -100,6 +100,10 @@ variables, ports and mounts are added to the chart's.
 {{- $values := get $root.Values $part }}
 {{- $container := include (print "halley." $part) $root | fromYaml }}
 {{- with $container.Error }}{{ fail . }}{{ end }}
+{{- /* With externalTrafficPolicy Local, a terminating pod gets connections only until its readiness probe has failed. */}}
+{{- with $values.stopDelaySeconds }}
+{{- $_ := set $container.readinessProbe "failureThreshold" (add (div . $container.readinessProbe.periodSeconds) 3) }}
+{{- end }}
 {{- $given := deepCopy $values.container }}
 {{- range list "env" "ports" "volumeMounts" }}
 {{- if get $given . }}{{ $_ := set $given . (concat (get $container . | default list) (get $given .)) }}{{ end }}

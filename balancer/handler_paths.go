@@ -1,0 +1,67 @@
+package balancer
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+)
+
+// A server may have several Bayeux endpoints, which share its cookies, its failover and its drains. It is judged by the first
+// alone: a verdict moves a browser's cookie, and would thus cost it the sessions at the endpoints that work.
+
+// splitPaths returns the endpoints of [Config.Path]. There is at least one.
+func splitPaths(list string) []string {
+	paths := strings.Split(list, ",")
+	for i, path := range paths {
+		paths[i] = withoutWildcard(strings.TrimSpace(path))
+	}
+	return paths
+}
+
+// withoutWildcard turns a servlet mapping such as /cometd/* into the path that it stands for.
+func withoutWildcard(path string) string {
+	if path == "/*" {
+		return "/"
+	}
+	return strings.TrimSuffix(path, "/*")
+}
+
+// firstPath returns the endpoint for the balancer's own requests. Path must have been normalized.
+func (c *Config) firstPath() string {
+	first, _, _ := strings.Cut(c.Path, ",")
+	return first
+}
+
+// endpointOf returns the index of the first path that covers a request, or -1.
+func (c *configSnapshot) endpointOf(h *fasthttp.RequestHeader) int {
+	return slices.IndexFunc(c.paths, func(path string) bool { return isUnderPath(h, path) })
+}
+
+// isUnderPath tells whether a request is for a path or anything below it.
+func isUnderPath(h *fasthttp.RequestHeader, prefix string) bool {
+	path, _ := headers.Target(h)
+	path, _, _ = bytes.Cut(path, []byte{'?'})
+	return endpoint.MayReach(prefix, path)
+}
+
+// SetReadyCheck has a function decide on the response to PATH/readyz, where nil means ready. Without one, the balancer is ready
+// from [Balancer.Ready] until it stops. Call SetReadyCheck before the balancer serves.
+func (b *Balancer) SetReadyCheck(check func() error) { b.readyCheck = check }
+
+// serveReadyCheck reports whether it has answered the request. Below the path /, readyz may be a page of the application.
+func (b *Balancer) serveReadyCheck(ctx *fasthttp.RequestCtx) bool {
+	if path := b.conf().firstPath(); path == "/" || !endpoint.IsReadyCheck(ctx, path) {
+		return false
+	}
+	isReady := b.Ready() && !b.isStopping()
+	if b.readyCheck != nil {
+		isReady = b.readyCheck() == nil
+	}
+	endpoint.AnswerReadyCheck(ctx, isReady)
+	return true
+}
