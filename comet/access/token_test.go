@@ -99,6 +99,7 @@ func TestVerify(t *testing.T) {
 		want   Denial
 	}{
 		{"RSA", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil), ""},
+		{"with the line break of a file", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil) + "\r\n", ""},
 		{"RSA-PSS", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodPS512, rsaKey, nil), ""},
 		{"EC", readPEM, ecPublic, nil, bearer(jwt.SigningMethodES256, ecKey, nil), ""},
 		{"EC, another curve's algorithm", readPEM, ecPublic, nil, bearer(jwt.SigningMethodES384, ecdsa384Key, nil), DeniedAlgorithm},

@@ -88,17 +88,14 @@ func UnknownExpectation(h *fasthttp.RequestHeader) bool {
 
 // Trailers finds out whether the body of a request ended in trailers. Parsers disagree about where such a body ends,
 // since fasthttp accepts lines that end in a bare LF there.
-type Trailers struct{ headers int } // how many there were before the body was read
+type Trailers struct{ chunked bool }
 
 // WatchTrailers is called before the body is read.
 func WatchTrailers(h *fasthttp.RequestHeader) Trailers {
-	if h.ContentLength() != Chunked {
-		return Trailers{}
-	}
-	return Trailers{headers: h.Len()}
+	return Trailers{chunked: h.ContentLength() == Chunked}
 }
 
 // Arrived reports whether trailers have come since.
 func (t Trailers) Arrived(h *fasthttp.RequestHeader) bool {
-	return t.headers > 0 && h.Len() > t.headers
+	return t.chunked && framing.HasTrailers(h)
 }

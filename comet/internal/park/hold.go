@@ -1,7 +1,6 @@
 package park
 
 import (
-	"bufio"
 	"errors"
 	"io"
 	"time"
@@ -65,6 +64,7 @@ func (c *Conn) Park(ctx *fasthttp.RequestCtx, r Request) bool {
 		return false
 	}
 	c.discard = true
+	ctx.Response.ImmediateHeaderFlush = true
 	ctx.Response.SetBodyStream(discarded{c}, 0)
 	return true
 }
@@ -77,17 +77,13 @@ func (c *Conn) CloseAfter(ctx *fasthttp.RequestCtx) bool {
 	return ctx.Request.Header.ConnectionClose() || ctx.Response.Header.ConnectionClose() || server.DisableKeepalive || isLastRequest
 }
 
-// discarded is the body of a discarded answer. Writing it flushes everything before it, which the
-// connection drops, and then turns discarding off.
+// discarded is the body of a discarded answer. It is written when the header has been flushed, and dropped by the connection.
 type discarded struct{ conn *Conn }
 
-// WriteTo flushes the header.
-func (d discarded) WriteTo(w io.Writer) (n int64, err error) {
-	if buffered, ok := w.(*bufio.Writer); ok {
-		err = buffered.Flush()
-	}
+// WriteTo turns discarding off.
+func (d discarded) WriteTo(io.Writer) (int64, error) {
 	d.conn.discard = false
-	return 0, err
+	return 0, nil
 }
 
 // Read exists only to satisfy io.Reader. fasthttp prefers WriteTo.

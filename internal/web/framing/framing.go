@@ -10,7 +10,6 @@
 package framing
 
 import (
-	"bufio"
 	"bytes"
 
 	"github.com/valyala/fasthttp"
@@ -40,7 +39,6 @@ func NewServer(maxHead int) *fasthttp.Server {
 		SecureErrorLogMessage: true,
 		HeaderReceived: func(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 			CloseIfLast(h)
-			NormalizeExpect(h)
 			return fasthttp.RequestConfig{}
 		},
 	}
@@ -54,29 +52,9 @@ func CloseIfLast(h *fasthttp.RequestHeader) {
 	}
 }
 
-// NormalizeExpect has fasthttp answer 100-continue in any spelling (RFC 9110, 10.1.1). Java's client writes 100-Continue.
-func NormalizeExpect(h *fasthttp.RequestHeader) {
-	const expectation = "100-continue"
-	if value := h.Peek(fasthttp.HeaderExpect); len(value) == len(expectation) && bytes.EqualFold(value, []byte(expectation)) {
-		h.Set(fasthttp.HeaderExpect, expectation)
-	}
-}
-
-// WantsClose tells whether a request is to be the last one on its connection. fasthttp recognises only the
-// exact value "close", but the option is case-insensitive and may appear in a list (RFC 9110, 7.6.1).
-func WantsClose(h *fasthttp.RequestHeader) bool {
-	if h.ConnectionClose() {
-		return true
-	}
-	for _, list := range h.PeekAll(fasthttp.HeaderConnection) {
-		for option := range bytes.SplitSeq(list, []byte{','}) {
-			if bytes.EqualFold(bytes.Trim(option, " \t"), []byte("close")) {
-				return true
-			}
-		}
-	}
-	return false
-}
+// WantsClose tells whether a request is to be the last one on its connection. The option "close" is
+// case-insensitive and may appear in a list (RFC 9110, 7.6.1).
+func WantsClose(h *fasthttp.RequestHeader) bool { return h.ConnectionClose() }
 
 // Head is what the header lines of a request say of its framing.
 type Head struct {
@@ -133,13 +111,7 @@ func Inspect(raw []byte) (head Head) {
 
 // HasTrailers reports whether trailers followed a chunked body that has been read. Parsers disagree on
 // where trailers end: fasthttp accepts trailer lines that end in a bare LF.
-func HasTrailers(h *fasthttp.RequestHeader) bool {
-	const requestLine = "POST / HTTP/1.1\r\n"
-	head := append([]byte(requestLine), h.RawHeaders()...)
-	var before fasthttp.RequestHeader
-	err := before.Read(bufio.NewReaderSize(bytes.NewReader(head), len(head)))
-	return err != nil || h.Len() > before.Len()
-}
+func HasTrailers(h *fasthttp.RequestHeader) bool { return len(h.TrailerHeader()) > len("\r\n") }
 
 // IsForm tells whether a request has a form that fasthttp, without [NewServer]'s options, reads
 // up to its last boundary only.
