@@ -40,12 +40,12 @@ func (c *clientTLS) guardParser(read func() error) (err error) {
 }
 
 // Read is clientConn.Read for the plaintext.
-func (c *tlsConn) Read(p []byte) (n int, err error) {
-	defer func() { c.raw.preface.feed(p[:n]) }()
+func (c *tlsConn) Read(p []byte) (int, error) {
 	if n, ok, err := c.raw.handoff.readBuffered(c.raw, p); ok {
 		return n, err
 	}
-	err = c.guardParser(func() (err error) { n, err = c.TLS.Read(p); return err })
+	n := 0
+	err := c.guardParser(func() (err error) { n, err = c.TLS.Read(p); return err })
 	c.raw.halfCloseAtShutdown(err, c)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

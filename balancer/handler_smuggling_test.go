@@ -465,7 +465,7 @@ var versionsAndMethods = []hostile{
 	{name: "HTTP/1.10", sent: "GET {P} HTTP/1.10\r\n" + hostLine + "\r\n", refused: "400"},
 	{name: "HTTP/1.1 and a space", sent: "GET {P} HTTP/1.1 \r\n" + hostLine + "\r\n", refused: "400"},
 	{name: "HTTP/1.1 and something", sent: "GET {P} HTTP/1.1 x\r\n" + hostLine + "\r\n", refused: "400"},
-	{name: "the preface of HTTP/2", sent: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", refused: "505"},
+	{name: "the preface of HTTP/2", sent: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", refused: "400"},
 	{name: "the beginning of TLS", sent: "\x16\x03\x01\x00\xf1\x01\x00\x00\xed\x03\x03\r\n\r\n", refused: "400"},
 	{name: "HTTP/1.0", sent: "GET {P} HTTP/1.0\r\n\r\n", passed: "GET {P} HTTP/1.1\r\nHost: {A}\r\n\r\n", ends: true},
 }

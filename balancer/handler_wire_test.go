@@ -132,7 +132,7 @@ func TestRefusedOnTheWire(t *testing.T) {
 			"CONNECT":              {"CONNECT a:80 HTTP/1.1\r\n" + host + "\r\n", "405"},
 			"TRACE":                {"TRACE / HTTP/1.1\r\n" + host + "\r\n", "405"},
 			"version":              {"GET / HTTP/1.2\r\n" + host + "\r\n", "505"},
-			"HTTP/2 preface":       {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "505"},
+			"HTTP/2 preface":       {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "400"},
 			"a folded header":      {"GET / HTTP/1.1\r\n" + host + "X-F: a\r\n b\r\n\r\n", "400"},
 			"no host":              {"GET / HTTP/1.1\r\n\r\n", "400"},
 			"two hosts":            {"GET / HTTP/1.1\r\n" + host + host + "\r\n", "400"},

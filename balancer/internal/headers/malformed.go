@@ -85,17 +85,3 @@ func UnknownExpectation(h *fasthttp.RequestHeader) bool {
 	}
 	return false
 }
-
-// Trailers finds out whether the body of a request ended in trailers. Parsers disagree about where such a body ends,
-// since fasthttp accepts lines that end in a bare LF there.
-type Trailers struct{ chunked bool }
-
-// WatchTrailers is called before the body is read.
-func WatchTrailers(h *fasthttp.RequestHeader) Trailers {
-	return Trailers{chunked: h.ContentLength() == Chunked}
-}
-
-// Arrived reports whether trailers have come since.
-func (t Trailers) Arrived(h *fasthttp.RequestHeader) bool {
-	return t.chunked && framing.HasTrailers(h)
-}

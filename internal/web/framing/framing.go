@@ -38,23 +38,19 @@ func NewServer(maxHead int) *fasthttp.Server {
 		NoDefaultServerHeader: true,
 		SecureErrorLogMessage: true,
 		HeaderReceived: func(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
-			CloseIfLast(h)
+			CloseIfAmbiguous(h)
 			return fasthttp.RequestConfig{}
 		},
 	}
 }
 
-// CloseIfLast marks a request as the last on its connection if its framing is ambiguous or it asks to close.
+// CloseIfAmbiguous marks a request as the last on its connection if its framing is ambiguous.
 // This applies whichever handler answers it.
-func CloseIfLast(h *fasthttp.RequestHeader) {
-	if WantsClose(h) || Inspect(h.RawHeaders()).Ambiguity != "" {
+func CloseIfAmbiguous(h *fasthttp.RequestHeader) {
+	if Inspect(h.RawHeaders()).Ambiguity != "" {
 		h.SetConnectionClose()
 	}
 }
-
-// WantsClose tells whether a request is to be the last one on its connection. The option "close" is
-// case-insensitive and may appear in a list (RFC 9110, 7.6.1).
-func WantsClose(h *fasthttp.RequestHeader) bool { return h.ConnectionClose() }
 
 // Head is what the header lines of a request say of its framing.
 type Head struct {

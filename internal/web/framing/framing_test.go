@@ -54,7 +54,8 @@ func TestHasTrailers(t *testing.T) {
 	}
 }
 
-func TestWantsClose(t *testing.T) {
+// Both programs rely on fasthttp to find the option in any spelling, and in a list (RFC 9110, 7.6.1).
+func TestCloseOption(t *testing.T) {
 	for options, want := range map[string]bool{
 		"close": true, "Close": true, "CLOSE": true, "keep-alive, close": true, "foo,\tClose ": true,
 		"keep-alive": false, "closed": false, "Upgrade": false, "": false,
@@ -63,10 +64,6 @@ func TestWantsClose(t *testing.T) {
 		if err := h.Read(bufio.NewReader(strings.NewReader("GET / HTTP/1.1\r\nHost: a\r\nConnection: " + options + "\r\n\r\n"))); err != nil {
 			t.Fatal(err)
 		}
-		if got := WantsClose(&h); got != want {
-			t.Errorf("%q: %v", options, got)
-		}
-		CloseIfLast(&h)
 		if h.ConnectionClose() != want {
 			t.Errorf("%q ends the connection: %v", options, !want)
 		}
