@@ -207,6 +207,15 @@ func TestReturningClientThatFindsNoPlaceIsExpectedAgain(t *testing.T) {
 // This also runs on real sockets, where the handshakes wait in the event loops.
 func TestWaitingHandshakesLeaveAServerThatDrains(t *testing.T) {
 	t.Parallel()
+	drainWhileHandshakesWait(t, "/cometd")
+}
+
+func TestWaitingHandshakesAtAFurtherPathLeaveAServerThatDrains(t *testing.T) {
+	t.Parallel()
+	drainWhileHandshakesWait(t, "/first,/cometd")
+}
+
+func drainWhileHandshakesWait(t *testing.T, paths string) {
 	testenv.Run(t, func(t *testing.T) {
 		answer := make(chan struct{})
 		hanging := newFakeComet(t, "hanging", func(w http.ResponseWriter, r *http.Request) {
@@ -215,6 +224,7 @@ func TestWaitingHandshakesLeaveAServerThatDrains(t *testing.T) {
 		})
 		other := newFakeComet(t, "other", answerOK)
 		cfg := crowdConfig()
+		cfg.Path = paths
 		cfg.Keys = Keys{Cookie: true}
 		b := startWithComets(t, cfg, hanging, other)
 		const clients = 160 // A silent server gets no more than 144.

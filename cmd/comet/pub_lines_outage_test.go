@@ -82,3 +82,24 @@ func TestPubKnowsWhichFailuresLeaveALineInDoubt(t *testing.T) {
 		}
 	}
 }
+
+// No line succeeds between the two outages, because there is no input then.
+func TestPubWaitsAgainLongAfterItGaveUp(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		backAt := time.Now().Add(time.Minute + 500*time.Millisecond)
+		input, lines := io.Pipe()
+		c := startPubThroughAPI(t, input, "1s", func(data bayeux.RawJSON) int {
+			if data != "1" && time.Now().Before(backAt) {
+				return http.StatusBadGateway
+			}
+			return http.StatusOK
+		})
+		fmt.Fprintln(lines, "/a 1\n/a 2")
+		time.Sleep(time.Minute)
+		fmt.Fprintln(lines, "/a 3")
+		lines.Close()
+		c.wait()
+		c.says(c.stderr, "1 of 3 lines stayed unconfirmed")
+	})
+}

@@ -56,6 +56,13 @@ func TestHideRemovesTheValues(t *testing.T) {
 	}
 }
 
+func TestHideRemovesAValueThatIsEscapedToASCII(t *testing.T) {
+	t.Parallel()
+	if got, want := mustParse(t, `{"key":"süß"}`).Hide(fmt.Sprintf("bad %+q", "süß")), `bad "xxxxx"`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func FuzzFields(f *testing.F) {
 	f.Add(`{"user":"u{n}","ext":{"a":[{n},null]}}`)
 	f.Fuzz(func(t *testing.T, text string) {
