@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -11,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
-// A server may have several Bayeux endpoints, which share its cookies, its failover and its drains. It is judged by the first
-// alone: a verdict moves a browser's cookie, and would thus cost it the sessions at the endpoints that work.
+// A server may have several Bayeux endpoints, which share its cookies, its failover and its drains. Only failures of the
+// first count: a verdict moves a browser's cookie, and would thus cost it the sessions at the endpoints that work.
 
 // splitPaths returns the endpoints of [Config.Path]. There is at least one.
 func splitPaths(list string) []string {
@@ -37,9 +36,16 @@ func (c *Config) firstPath() string {
 	return first
 }
 
-// endpointOf returns the index of the first path that covers a request, or -1.
+// endpointOf returns the index of the longest path that covers a request, or -1.
 func (c *configSnapshot) endpointOf(h *fasthttp.RequestHeader) int {
-	return slices.IndexFunc(c.paths, func(path string) bool { return isUnderPath(h, path) })
+	found := -1
+	for i, path := range c.paths {
+		isLonger := found < 0 || len(path) > len(c.paths[found])
+		if isLonger && isUnderPath(h, path) {
+			found = i
+		}
+	}
+	return found
 }
 
 // isUnderPath tells whether a request is for a path or anything below it.

@@ -73,7 +73,7 @@ func TestHandshakeOnAWebSocketCountsOnlyAtTheFirstPath(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				hadPlace := resourcesOf(b.comet(a)).handshakes.Status().Held > 0
 				time.Sleep(time.Second)
-				if wasCounted := b.CometsNamed(a.url())[0].Handshakes.Errors > 0; hadPlace != want || wasCounted != want {
+				if wasCounted := b.scrape("comet_handshakes_total", "result=error") > 0; hadPlace != want || wasCounted != want {
 					t.Errorf("it had a place of the first path: %t, and its failure was counted: %t; want %t for both", hadPlace, wasCounted, want)
 				}
 			})

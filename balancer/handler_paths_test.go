@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/valyala/fasthttp"
 )
 
 func twoPathsConfig() Config {
@@ -74,13 +75,25 @@ func TestFailingFurtherPathCostsNothingAtTheFirst(t *testing.T) {
 				took := time.Since(began)
 				all.Wait()
 				transitions = b.scrape("comet_transitions_total") - transitions
-				failures := b.CometsNamed(sick.url())[0].Handshakes.Errors
+				failures := b.scrape("comet_handshakes_total", "result=error")
 				if took > 100*time.Millisecond || transitions > 0 || failures > 0 || well.requests() > 0 {
-					t.Errorf("a handshake waited for %v, with %v changes of state, %d failed handshakes and %d requests at the other server; want none",
+					t.Errorf("a handshake waited for %v, with %v changes of state, %v failed handshakes and %d requests at the other server; want none",
 						took, transitions, failures, well.requests())
 				}
 			})
 		})
+	}
+}
+
+func TestLongestPathIsTheEndpoint(t *testing.T) {
+	t.Parallel()
+	conf := configSnapshot{paths: []string{"/a", "/a/b", "/"}}
+	for target, want := range map[string]int{"/a/connect": 0, "/a/b/connect": 1, "/c": 2} {
+		var h fasthttp.RequestHeader
+		h.SetRequestURI(target)
+		if got := conf.endpointOf(&h); got != want {
+			t.Errorf("%s belongs to endpoint %d, want %d", target, got, want)
+		}
 	}
 }
 

@@ -311,7 +311,7 @@ func TestLateReplyThatOvertakesShowsNoBacklog(t *testing.T) {
 func TestEstimateFollowsThePaceOfAPool(t *testing.T) {
 	run(t, func(t *testing.T, l *Limiter) {
 		time.AfterFunc(20*time.Second, func() {
-			if got := l.Status().PerSecond; got < 16 || got > 25 {
+			if got := SlowerPace(l, new(Limiter)); got < 16 || got > 25 {
 				t.Errorf("the estimate is %.1f a second, want about 20", got)
 			}
 		})

@@ -21,3 +21,16 @@ func (p *pace) add(latency time.Duration, inProgress int) {
 
 // perSecond returns the estimate. Without a sample, a request is taken to need a second.
 func (p *pace) perSecond() float64 { return 1 / cmp.Or(p.secondsEach, 1.0/assumedWorkers) }
+
+// SlowerPace estimates how many requests a second the slower of two limiters can have accepted.
+// One that has accepted nothing yet does not count.
+func SlowerPace(a, b *Limiter) float64 {
+	slower := pace{secondsEach: max(a.secondsEach(), b.secondsEach())}
+	return slower.perSecond()
+}
+
+func (l *Limiter) secondsEach() float64 {
+	now := l.lock()
+	defer l.unlock(now)
+	return l.pace.secondsEach
+}

@@ -110,6 +110,10 @@ func TestBusyServerKeepsItsSessionsWhileItAcceptsHandshakes(t *testing.T) {
 			b.handshakes("c0:80", HandshakeAccepted, 1)
 			b.after(time.Second)
 		}
+		for range 15 {
+			b.fleet.BeginFurtherHandshake(b.comet("c0:80")).End(HandshakeAccepted)
+			b.after(time.Second)
+		}
 		b.want("c0:80", lifecycle.Suspect)
 		b.after(5 * time.Second)
 		b.want("c0:80", lifecycle.Down)

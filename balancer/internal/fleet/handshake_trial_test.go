@@ -31,6 +31,7 @@ func TestTrialTakesNoBrowserFromAnotherServer(t *testing.T) {
 			{Handshake: true, Login: boundTo(well)},
 			{Handshake: true, Login: Login{Route: "well", HasCookies: true}},
 			{Handshake: true, Cookie: sticky.NewCookie(well.NameTag)},
+			{Handshake: true, FurtherPath: true},
 			{Upgrade: true, CanReattach: true, Rehandshake: true},
 		} {
 			if b.getsTrial(keys) {
