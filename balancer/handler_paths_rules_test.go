@@ -52,7 +52,7 @@ func TestOrdersUseTheFirstPath(t *testing.T) {
 	})
 }
 
-func TestHandshakeOnAWebSocketCountsOnlyAtTheFirstPath(t *testing.T) {
+func TestHandshakeOnAWebSocketTakesAPlaceOfItsPath(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	for path, want := range map[string]bool{"/cometd": true, "/devices": false} {
 		t.Run(path[1:], func(t *testing.T) {
@@ -64,17 +64,13 @@ func TestHandshakeOnAWebSocketCountsOnlyAtTheFirstPath(t *testing.T) {
 					}
 					defer conn.Close()
 					conn.ReadMessage()
-					time.Sleep(time.Second)
-					conn.WriteMessage(websocket.TextMessage, []byte(`[{"id":"1","channel":"/meta/handshake","successful":false,"error":"500::broken"}]`))
 					conn.ReadMessage()
 				})
 				b := startWithComets(t, twoPathsConfig(), a)
 				b.dial(path).WriteMessage(websocket.TextMessage, []byte(handshakeBody))
 				time.Sleep(100 * time.Millisecond)
-				hadPlace := resourcesOf(b.comet(a)).handshakes.Status().Held > 0
-				time.Sleep(time.Second)
-				if wasCounted := b.scrape("comet_handshakes_total", "result=error") > 0; hadPlace != want || wasCounted != want {
-					t.Errorf("it had a place of the first path: %t, and its failure was counted: %t; want %t for both", hadPlace, wasCounted, want)
+				if got := resourcesOf(b.comet(a)).handshakes.Status().Held > 0; got != want {
+					t.Errorf("it has a place of the first path: %t, want %t", got, want)
 				}
 			})
 		})

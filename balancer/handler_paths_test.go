@@ -80,6 +80,10 @@ func TestFailingFurtherPathCostsNothingAtTheFirst(t *testing.T) {
 					t.Errorf("a handshake waited for %v, with %v changes of state, %v failed handshakes and %d requests at the other server; want none",
 						took, transitions, failures, well.requests())
 				}
+				warnings := strings.Join(b.CometsNamed(sick.url())[0].Warnings, "\n")
+				if hasFailed := name != "hangs"; strings.Contains(warnings, "other than the first") != hasFailed {
+					t.Errorf("got the warnings %q, want one about the endpoint: %t", warnings, hasFailed)
+				}
 			})
 		})
 	}

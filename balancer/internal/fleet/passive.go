@@ -92,6 +92,11 @@ func (f *faultReports) clear() {
 	f.seen = nil
 }
 
+// IsOfFurtherPath reports whether a request's fault concerns only an endpoint other than the first.
+func (f Fault) IsOfFurtherPath(r *RoutingKeys) bool {
+	return r.FurtherPath && f != "" && f != FaultDial
+}
+
 // ReportFault records a fault that a request saw at c, and ignores an empty one. Once enough clients have
 // seen a fault, c becomes suspect and is checked at once.
 func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
@@ -100,7 +105,7 @@ func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
 	}
 	c = c.Current()
 	c.counts.CountFault(what)
-	if r.FurtherPath && what != FaultDial {
+	if what.IsOfFurtherPath(r) {
 		return
 	}
 	c.NoteFailed(KindBayeux)
