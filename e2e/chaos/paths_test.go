@@ -24,9 +24,9 @@ func TestFurtherPathHasFailoverAndDrains(t *testing.T) {
 	front := c.StaticBalancer("balancer", urls, "--path", "/cometd,/devices", "--slow-start", "0")
 	for _, command := range []string{
 		fmt.Sprint("kill -9 ", servers[0].PID()),
-		fmt.Sprintf("'%s' drain --wait %s --admin %s", proc.Program(t, "balancer"), urls[1], front.Admin),
+		fmt.Sprintf("'%s' drain %s --admin %s", proc.Program(t, "balancer"), urls[1], front.Admin),
 	} {
-		r := begin(t, "http://"+front.Listen+"/devices", "--transport", "mixed", "--clients", "90", "--rate", "8", "--duration", "6s",
+		r := begin(t, "http://"+front.Listen+"/devices", "--transport", "mixed", "--clients", "90", "--rate", "8", "--duration", "4s",
 			"--at", "300ms "+command).report(t)
 		if g := r.Total.Groups; g[0].Hit == 0 || g[1].Hit == 0 || r.Total.Away != 0 {
 			t.Errorf("%s: got %+v, want clients that were hit on both transports, and came back", command, g)

@@ -15,7 +15,7 @@ import (
 var (
 	// command is a call of one of the programs in a block of commands.
 	command = regexp.MustCompile(`(?:^|[ /(])(balancer|comet)((?: +[^|&;>]+)?)`)
-	quoted  = regexp.MustCompile(`"[^"]*("|$)|'[^']*('|$)`) // an argument, which may be another program's command line
+	quoted  = regexp.MustCompile(`"(\\.|[^"\\])*("|$)|'[^']*('|$)`) // an argument, which may be another program's command line
 	flag    = regexp.MustCompile(`(?:^|\s)--([a-z0-9-]+)`)
 )
 
@@ -70,7 +70,7 @@ func commandLines(text string) []string {
 
 var (
 	subcommand = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) `)
-	helpFlag   = regexp.MustCompile(`(?m)^ +--([a-z0-9-]+)`)
+	helpFlag   = regexp.MustCompile(`(?m)^ +(?:\w+, or )?--([a-z0-9-]+)`)
 )
 
 // flagsOf are the flags of each command, as "comet load", as its help lists them.
