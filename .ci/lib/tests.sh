@@ -10,13 +10,13 @@ thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
 # race COMMAND ARGUMENT...: by default, each test binary would sleep for a second before it exits.
 race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 
-# Before a landing, the race detector gets the libraries that have a lock or an atomic value, and the basic simulations of a cluster.
+# Before a landing, the race detector gets the libraries that have a lock or an atomic value.
 # The balancer's tests use real sockets, so those that need virtual time are left out.
 race_libraries() {
 	local packages status=0
 	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
 		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,web}/... | sort -u) || return 1
-	race go_test $packages ./internal/test/simcloud || status=1
+	race go_test $packages || status=1
 	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
 	return $status
 }

@@ -23,6 +23,9 @@ func TestReload(t *testing.T) {
 		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
 	} {
 		t.Run(o.Name(), func(t *testing.T) {
+			if o.Transport == peer.CallbackPolling {
+				proc.Repeats(t, "the test with long-polling")
+			}
 			m := cloud.New(t).Comet("comet-1")
 			o.URL, o.Reload, o.Ack = m.URL(), true, true
 			c := b.Open(t, o)

@@ -169,6 +169,7 @@ func TestGeneratedMessagesStopNoLink(t *testing.T) {
 }
 
 func TestGeneratedMessagesToAUserStopNoLink(t *testing.T) {
+	proc.Repeats(t, "TestGeneratedMessagesStopNoLink")
 	g := newGenerator(t)
 	j := startJava(t, "java", testenv.Addr(t)).populate(1)
 	m := startGo(t, "go", testenv.Addr(t), j.url)

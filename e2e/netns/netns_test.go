@@ -24,6 +24,7 @@ func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // TestNamespaces is the compose scenario, as TestCompose of e2e/docker drives it.
 func TestNamespaces(t *testing.T) {
+	proc.Repeats(t, "TestCompose of package docker")
 	s := newNamespaces(t)
 	s.Scale(s.file.Services["comet"].Deploy.Replicas)
 	for _, n := range s.all() {

@@ -16,6 +16,7 @@ import (
 // killed under load: its clients go on by the other with the sessions that they have,
 // those who poll and those with a WebSocket, and get what comes then, once.
 func TestKilledBalancer(t *testing.T) {
+	proc.Repeats(t, "the rows of TestAnswers in which a balancer is killed or relieved")
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b1, b2 := c.Balancer("balancer-1"), c.Balancer("balancer-2")

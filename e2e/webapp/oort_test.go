@@ -17,7 +17,10 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func TestCometJoins(t *testing.T) { runGenerations(t, generations, testCometJoins) }
+func TestCometJoins(t *testing.T) {
+	proc.Repeats(t, "the tests of Oort, Seti and objects in package java")
+	runGenerations(t, generations, testCometJoins)
+}
 
 func testCometJoins(t *testing.T, generation string) {
 	java := peer.StartWebapp(t, peer.WebappOptions{Generation: generation, Secret: "the secret of this test"})
