@@ -19,12 +19,18 @@ type preparation func(s *stage, count int) (window func() error)
 var costLoads = []costLoad{
 	{name: "requests16", text: "a Bayeux request, 16 connections", perWindow: 1500, prepare: onOpen(16, rig.Publish), timesHAProxy: 1.25},
 	{name: "requests256", text: "a Bayeux request, 256 connections", perWindow: 1500, prepare: onOpen(256, rig.Publish), timesHAProxy: 1.25},
-	{name: "pages", text: "an application request", perWindow: 1000, prepare: onOpen(64, rig.Page)},
+	{name: "bayeux-chunks", text: "a Bayeux response of 10 KB in chunks", perWindow: 500, prepare: exchanges(16, rig.ChunkedBayeux)},
+	{name: "pages", text: "an empty application request", perWindow: 1000, prepare: onOpen(64, rig.Page), timesHAProxy: 1.25},
+	{name: "browser", text: "a browser's request, with a response of 2 KB", perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1.25},
+	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie)},
+	{name: "upload", text: "an upload of 20 KB", perWindow: 500, prepare: exchanges(16, rig.Upload)},
+	{name: "download", text: "a download of 100 KB", perWindow: 300, prepare: exchanges(16, rig.Download)},
+	{name: "chunks", text: "a download of 1 MB in chunks", perWindow: 40, prepare: exchanges(8, rig.ChunkedDownload), timesHAProxy: 1.5},
 	{name: "messages", text: "a round trip on a WebSocket", perWindow: 2000, prepare: roundTrips, timesHAProxy: 1},
 	{name: "connections", text: "a new connection with one request", perWindow: 500, prepare: newConnections, timesHAProxy: 1},
 	{name: "websockets", text: "a new WebSocket with one round trip", perWindow: 200, prepare: newWebSockets, timesHAProxy: 1.2},
 	{name: "tls-requests", text: "TLS: a Bayeux request", isSecure: true, perWindow: 1500, prepare: onOpen(64, rig.Publish), timesHAProxy: 1.1},
-	{name: "tls-pages", text: "TLS: an application request", isSecure: true, perWindow: 1000, prepare: onOpen(64, rig.Page)},
+	{name: "tls-browser", text: "TLS: a browser's request", isSecure: true, perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1},
 	{name: "tls-connections", text: "TLS: a new connection with one request", isSecure: true, perWindow: 50, prepare: newConnections, timesHAProxy: 1},
 	{name: "tls-resumed", text: "TLS: the same with a resumed TLS session", isSecure: true, perWindow: 50, prepare: resumedConnections, timesHAProxy: 1},
 	{name: "tls-websockets", text: "TLS: a new WebSocket with one round trip", isSecure: true, perWindow: 50, prepare: newWebSockets, timesHAProxy: 1.2},
@@ -39,9 +45,19 @@ const (
 
 // onOpen sends requests on connections that stay open. Each sends its next request when it has a response.
 func onOpen(connections int, request func(cookie string) []byte) preparation {
+	return expecting(rig.ReplyBody, connections, request)
+}
+
+// exchanges is onOpen for a request that has a response of its own.
+func exchanges(connections int, e *rig.Exchange) preparation {
+	return expecting(e.Body, connections, e.Request)
+}
+
+func expecting(body string, connections int, request func(cookie string) []byte) preparation {
 	return func(s *stage, count int) func() error {
 		c := s.dial(connections)
-		all := requests(s.cookies, request)
+		c.Want = body
+		all := requests(s.cookies[:connections], request)
 		return func() error {
 			_, err := c.Closed(all, count, runTime)
 			return err

@@ -201,8 +201,10 @@ func (b *Backend) request(s *sock, data []byte) (int, error) {
 	case bytes.Contains(body, []byte(`"/meta/connect"`)) && bytes.Contains(body, []byte(aClientID)):
 		s.held = true
 		b.holding = append(b.holding, s)
-	default: // a publish, or a check
-		err = b.write(s, reply)
+	case h.isChunked:
+		err = errors.New("a request has come in chunks")
+	default:
+		err = b.write(s, responseTo(h.first))
 	}
 	return size + h.length, err
 }

@@ -2,6 +2,7 @@ package rig
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -13,7 +14,11 @@ import (
 // Client is many connections to one address.
 type Client struct {
 	*poller
-	all []*sock
+	// Want is the body that each response must have. The default is [ReplyBody].
+	Want string
+
+	parts [][]byte // room for readBody
+	all   []*sock
 	// answered is what a run does with an answer, given when it was read.
 	answered func(s *sock, at int64) error
 	// open opens a connection that was not yet; nil if all are.
@@ -123,17 +128,21 @@ func (c *Client) Close() { c.close() }
 // readAnswers takes answers to posts: 200 and the backend's words, or an error.
 func (c *Client) readAnswers(s *sock, data []byte) (used int, err error) {
 	h, size, err := readHead(data)
-	if size == 0 || err != nil || len(data) < size+h.length {
+	if size == 0 || err != nil {
 		return 0, err
 	}
-	body := data[size : size+h.length]
-	if !bytes.HasPrefix(h.first, []byte("HTTP/1.1 200 ")) || string(body) != ReplyBody {
-		return 0, fmt.Errorf("connection %d: answered by %q", s.slot, data)
+	parts, rest, isWhole, err := readBody(c.parts[:0], h, data[size:])
+	if !isWhole {
+		return 0, err
 	}
-	if len(data) > size+h.length {
-		return 0, fmt.Errorf("connection %d: more than one answer: %q", s.slot, data)
+	c.parts = parts
+	if !bytes.HasPrefix(h.first, []byte("HTTP/1.1 200 ")) || !addUpTo(parts, cmp.Or(c.Want, ReplyBody)) {
+		return 0, fmt.Errorf("connection %d: answered by %.1000q", s.slot, data)
 	}
-	return size + h.length, c.answered(s, now())
+	if len(rest) > 0 {
+		return 0, fmt.Errorf("connection %d: more than one answer: %.1000q", s.slot, data)
+	}
+	return len(data), c.answered(s, now())
 }
 
 // until waits until done says so, or the time is over.

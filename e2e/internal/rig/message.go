@@ -15,6 +15,7 @@ import (
 type head struct {
 	first     []byte // line
 	length    int    // of the body
+	isChunked bool
 	websocket bool   // an upgrade to it is asked for, or granted
 	key       []byte // Sec-WebSocket-Key
 	accept    []byte // Sec-WebSocket-Accept
@@ -55,7 +56,7 @@ func readHead(data []byte) (h head, size int, err error) {
 			case equal(name, "Sec-WebSocket-Key"):
 				h.key = value
 			case equal(name, "Transfer-Encoding"):
-				return h, 0, fmt.Errorf("header %q: only bodies of known length are read", line)
+				h.isChunked = true
 			}
 		case len("Sec-WebSocket-Accept"):
 			if equal(name, "Sec-WebSocket-Accept") {
@@ -64,6 +65,42 @@ func readHead(data []byte) (h head, size int, err error) {
 		}
 	}
 	return h, stop + len(end), nil
+}
+
+// readBody appends the parts of the body that follows a head. isWhole is false while more has to come.
+func readBody(parts [][]byte, h head, data []byte) (_ [][]byte, rest []byte, isWhole bool, err error) {
+	if !h.isChunked {
+		if len(data) < h.length {
+			return nil, nil, false, nil
+		}
+		return append(parts, data[:h.length]), data[h.length:], true, nil
+	}
+	for {
+		line, after, found := bytes.Cut(data, end[:2])
+		if !found {
+			return nil, nil, false, nil
+		}
+		size, err := strconv.ParseUint(string(line), 16, 24)
+		if err != nil || len(after) < int(size)+2 {
+			return nil, nil, false, err
+		}
+		data = after[size+2:]
+		if size == 0 {
+			return parts, data, true, nil
+		}
+		parts = append(parts, after[:size])
+	}
+}
+
+// addUpTo reports whether the parts together are the text.
+func addUpTo(parts [][]byte, text string) bool {
+	for _, part := range parts {
+		if len(part) > len(text) || string(part) != text[:len(part)] {
+			return false
+		}
+		text = text[len(part):]
+	}
+	return text == ""
 }
 
 func equal(a []byte, b string) bool { return bytes.EqualFold(a, []byte(b)) }
