@@ -52,15 +52,18 @@ type refusedRequest struct{ ctx *fasthttp.RequestCtx }
 func (r refusedRequest) describe(f *accesslog.Request) { describeCtx(r.ctx, f) }
 
 func describeCtx(ctx *fasthttp.RequestCtx, f *accesslog.Request) {
-	h := &ctx.Request.Header
+	describeHeader(&ctx.Request.Header, f)
 	f.Client = ipOf(ctx.RemoteAddr())
+	if s := ctx.TLSConnectionState(); s != nil {
+		f.TLS = s.Version
+	}
+}
+
+func describeHeader(h *fasthttp.RequestHeader, f *accesslog.Request) {
 	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()
 	f.Agent, f.Referer = h.UserAgent(), h.Referer()
 	if string(h.Peek(fasthttp.HeaderAccept)) == "text/event-stream" {
 		f.Target = accesslog.HideClientID(f.Target)
-	}
-	if s := ctx.TLSConnectionState(); s != nil {
-		f.TLS = s.Version
 	}
 }
 

@@ -90,10 +90,10 @@ func TestConnectionsOfAnAddress(t *testing.T) {
 	})
 }
 
-// idleConns counts the connections that wait for a request. Call it while no request is on the fast path.
+// idleConns counts the connections that wait for a request.
 func (r *testBalancer) idleConns() (n int) {
 	if r.hasFastPath() {
-		return r.fast.len()
+		return r.fast.len() - int(metricValue(r.t, r.metrics.held))
 	}
 	r.clients.mu.Lock()
 	defer r.clients.mu.Unlock()

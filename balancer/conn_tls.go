@@ -56,13 +56,7 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write writes nothing if discardsAnswer says so.
-func (c *tlsConn) Write(p []byte) (int, error) {
-	if c.raw.discardsAnswer() {
-		return len(p), nil
-	}
-	return c.TLS.Write(p)
-}
+func (c *tlsConn) Write(p []byte) (int, error) { return c.raw.writePlaintext(c.TLS, p) }
 
 // ReadFrom writes each read at once, so that a streamed answer does not wait until a buffer is full.
 func (c *tlsConn) ReadFrom(src io.Reader) (written int64, err error) {

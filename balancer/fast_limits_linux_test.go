@@ -27,6 +27,9 @@ func TestFastPathParses(t *testing.T) {
 	cfg.Limits.MaxBody = 100
 	b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
 	message := publishBody("1", "x")
+	upload := func(length, arrived int) string {
+		return fmt.Sprintf("PUT /page HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", length, strings.Repeat("x", arrived))
+	}
 	for _, c := range []struct {
 		what, request string
 		why           exitReason
@@ -42,6 +45,14 @@ func TestFastPathParses(t *testing.T) {
 		{"more than max-body", rawRequest(`[{"channel":"/a","data":"` + strings.Repeat("x", 100) + `"}]`), exitLarge},
 		{"a head that does not end", rawRequest(message)[:20] + strings.Repeat("x", framing.MaxHead), exitLarge},
 		{"a handshake", rawRequest(handshakeBody), exitHandshake},
+		{"a handshake at another path", strings.Replace(rawRequest(handshakeBody), "/cometd", "/other", 1), exitOther},
+		{"the API", strings.Replace(rawPage, "/page", "/halley/v1/channels", 1), exitOther},
+		{"a HEAD", strings.Replace(rawPage, "GET", "HEAD", 1), exitOther},
+		{"a last header that ends otherwise", strings.Replace(rawPage, "h\r\n", "h\n", 1), exitOther},
+		{"a whole upload", upload(maxFastUpload, maxFastUpload), exitNone},
+		{"the start of an upload", upload(maxFastUpload, maxBufferedBody-1), exitUnfinished},
+		{"a slow upload", upload(maxFastUpload, maxBufferedBody), exitLarge},
+		{"a long upload", upload(maxFastUpload+1, 0), exitLarge},
 	} {
 		var why exitReason
 		b.inLoop(func(l *fastLoop) {

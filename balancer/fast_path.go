@@ -15,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/internal/web/framing"
 )
 
-// fastPath serves the common case: one complete Bayeux request, over plain TCP or TLS, whose comet is
+// fastPath serves the common case: one complete Bayeux or application request, over plain TCP or TLS, whose comet is
 // certain and whose answer is short. The request is read, routed and written in an event loop, without
 // a goroutine; a poll also waits there. Anything unusual goes to the handler, along with the bytes read
 // and the progress made so far. The handler makes all decisions and works without the fast path. So the

@@ -134,25 +134,9 @@ func FuzzUpgradeBothWays(f *testing.F) {
 	for _, suffix := range []string{"x", "/../a", "?a=%zz", "/\x01", "?\x7f", "#a", " ", "/a://["} {
 		f.Add(suffix, "A: b")
 	}
-	server := testenv.Listen(f)
-	go http.Serve(server, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { //nolint:gosec // It ends with its listener.
-		if r.Method == http.MethodPost {
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
-			return
-		}
-		for _, name := range []string{"Cookie", "X-Request-Id", "X-Forwarded-Port", "Halley-Request-Age"} { // These vary by themselves.
-			r.Header.Del(name)
-		}
-		io.WriteString(w, r.RequestURI)
-		r.Header.Write(w)
-	}))
-	addr := startFuzzBalancer(f, server.Addr().String(), 0, func(*Balancer) {})
+	addr := startFuzzBalancer(f, startMirror(f), 0, func(*Balancer) {})
 	f.Fuzz(func(t *testing.T, suffix, header string) {
-		request := strings.Replace(plainUpgrade, "/cometd", "/cometd"+suffix, 1) + header + "\r\n\r\n"
-		// The handler ignores an empty line before a request, and a loop does not take such a request.
-		if inLoop, inHandler := responseTo(t, addr, request), responseTo(t, addr, "\r\n"+request); inLoop != inHandler {
-			t.Errorf("%q gets from an event loop\n%q\nand from the handler\n%q", request, inLoop, inHandler)
-		}
+		mustRespondAlike(t, addr, strings.Replace(plainUpgrade, "/cometd", "/cometd"+suffix, 1)+header+"\r\n\r\n")
 	})
 }
 

@@ -121,8 +121,17 @@ func (c *BareConn) Write(p []byte) (written int, err error) {
 	return written, netError("write", err)
 }
 
+// copyBuffer has the size of the buffer that [io.Copy] would allocate for each call.
+type copyBuffer [32 << 10]byte
+
+var copyBuffers = sync.Pool{New: func() any { return new(copyBuffer) }}
+
 // ReadFrom implements [io.ReaderFrom].
-func (c *BareConn) ReadFrom(r io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, r) }
+func (c *BareConn) ReadFrom(r io.Reader) (int64, error) {
+	buffer := copyBuffers.Get().(*copyBuffer)
+	defer copyBuffers.Put(buffer)
+	return io.CopyBuffer(struct{ io.Writer }{c}, r, buffer[:])
+}
 
 // WriteTo implements [io.WriterTo].
 func (c *BareConn) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, struct{ io.Reader }{c}) }

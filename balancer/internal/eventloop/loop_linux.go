@@ -222,16 +222,7 @@ func (l *Loop) wake() { rawWake(l.waker) }
 // shutDown notifies the remaining handlers and closes everything.
 func (l *Loop) shutDown() {
 	l.posts.run()
-	for slot, s := range l.slots {
-		if s == nil {
-			continue
-		}
-		s.handler.Ready(s, Hangup|Ended)
-		s.Close()
-		if last := l.slots[slot]; last != nil { // a closed TLS socket that is still flushing
-			last.closeTCP()
-		}
-	}
+	l.endSockets()
 	for {
 		l.posts.mu.Lock()
 		if len(l.posts.calls) == 0 {
@@ -242,6 +233,7 @@ func (l *Loop) shutDown() {
 		l.posts.mu.Unlock()
 		l.posts.run()
 	}
+	l.endSockets() // The last calls may have adopted some.
 	if l.waker >= 0 {
 		unix.Close(l.waker) // wake is no longer called
 	}
@@ -249,6 +241,19 @@ func (l *Loop) shutDown() {
 		l.file.Close()
 	}
 	l.reserve.close()
+}
+
+func (l *Loop) endSockets() {
+	for slot, s := range l.slots {
+		if s == nil {
+			continue
+		}
+		s.handler.Ready(s, Hangup|Ended)
+		s.Close()
+		if last := l.slots[slot]; last != nil { // a closed TLS socket that is still flushing
+			last.closeTCP()
+		}
+	}
 }
 
 // register gives a socket a slot and has epoll report its events there. operation adds or modifies its entry.

@@ -20,7 +20,7 @@ type Answer struct {
 	Close       bool // no other request may follow on the connection
 	HasHopByHop bool // it has hop-by-hop headers to remove
 	SetsCookie  bool
-	// Plain answers are short and unambiguous. They can be relayed verbatim, except for hop-by-hop
+	// Plain answers are unambiguous, and short unless they come in chunks. They can be relayed verbatim, except for hop-by-hop
 	// headers. Other answers are rewritten.
 	Plain bool
 
@@ -39,8 +39,9 @@ const (
 	UntilClose = -2
 	// MaxHead is the longest head of an answer that is understood.
 	MaxHead = 16 << 10
-	// MaxLoopAnswer is the longest answer that is collected in an event loop.
-	MaxLoopAnswer = 32 << 10
+	// MaxLoopAnswer is the longest answer that is collected in an event loop. It is less than a loop reads at once, so that
+	// stray bytes behind an answer are noticed.
+	MaxLoopAnswer = 60 << 10
 )
 
 var (
@@ -83,19 +84,24 @@ func ReadAnswer(data []byte) (Answer, error) {
 	a.Head = len(data) - len(l.rest)
 	a.Close = a.Close || (l.notHTTP11 && !a.keepAlive)
 	if a.chunked && a.length {
-		a.length, a.Close = false, true
+		a.length = false
+		a.Close = true
+		a.unusual = true
 	}
 	switch {
-	case a.Status < 200, a.Status == 204:
-		a.Body, a.length, a.chunked, a.unusual = 0, false, false, true
-	case a.Status == 304: // the headers describe a body that is not sent
-		a.Body, a.unusual = 0, true
+	case a.Status < http.StatusOK, a.Status == http.StatusNoContent:
+		a.unusual = a.unusual || a.length || a.chunked
+		a.Body, a.length, a.chunked = 0, false, false
+	case a.Status == http.StatusNotModified: // the headers describe a body that is not sent
+		a.Body = 0
 	case a.chunked:
-		a.Body, a.unusual = headers.Chunked, true
+		a.Body = headers.Chunked
 	case !a.length:
 		a.Body, a.Close, a.unusual = UntilClose, true, true
 	}
-	a.Plain = a.Status != http.StatusMisdirectedRequest && !a.unusual && !l.unusual && a.Body <= MaxLoopAnswer-a.Head
+	isForClient := a.Status >= http.StatusOK && a.Status != http.StatusMisdirectedRequest
+	isShort := a.Head <= MaxHead && a.Body <= MaxLoopAnswer-a.Head
+	a.Plain = isForClient && isShort && !a.unusual && !l.unusual
 	return a, nil
 }
 

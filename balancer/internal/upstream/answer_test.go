@@ -33,7 +33,7 @@ func TestReadAnswer(t *testing.T) {
 		{ok + "Content-Type: a\r\nContent-Type: b\r\nContent-Length: 2\r\n", "200 2", ""},
 		{ok + "Content-Encoding: a\r\nContent-Length: 2\r\nContent-Encoding: b\r\n", "200 2", ok + "Content-Length: 2\r\nContent-Encoding: a, b\r\n"},
 
-		{ok + "Transfer-Encoding: Chunked\r\n", "200 -1", ""},
+		{ok + "Transfer-Encoding: Chunked\r\n", "200 -1 plain", ""},
 		{ok + "Transfer-Encoding: chunked\r\nContent-Length: 2\r\n", "200 -1 closes", ok + "Transfer-Encoding: chunked\r\n"},
 		{ok + "Content-Length: 2\r\nTransfer-Encoding: chunked\r\n", "200 -1 closes", ok + "Transfer-Encoding: chunked\r\n"},
 		{ok + "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n", errFraming.Error(), ""},
@@ -51,7 +51,8 @@ func TestReadAnswer(t *testing.T) {
 
 		{"HTTP/1.1 103 Go\r\nContent-Length: 2\r\n", "103 0", "HTTP/1.1 103 Go\r\n"},
 		{"HTTP/1.1 204 No\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n", "204 0 closes", "HTTP/1.1 204 No\r\n"},
-		{"HTTP/1.1 304 No\r\nContent-Length: 2\r\n", "304 0", ""},
+		{"HTTP/1.1 304 No\r\nContent-Length: 2\r\n", "304 0 plain", ""},
+		{"HTTP/1.1 204 No\r\n", "204 0 plain", ""},
 		{"HTTP/1.1 304 No\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n", "304 0 closes", "HTTP/1.1 304 No\r\nTransfer-Encoding: chunked\r\n"},
 
 		{"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n", "200 2 closes", ok + "Content-Length: 2\r\n"},

@@ -16,7 +16,7 @@ import (
 //
 // A connection is served either by a goroutine, which blocks on it, or by an event loop, which delivers
 // events. This file holds the state and logic common to both. A connection may move from an event loop to
-// a goroutine during a request.
+// a goroutine during a request, and then returns (conn_lend.go).
 type Conn struct {
 	Pool *Pool
 	ackCounts
@@ -121,7 +121,8 @@ func (c *Conn) isReusable() bool {
 	case c.blocking == nil:
 		return true
 	}
-	return c.first == nil && len(c.ahead) == 0 && !c.Source.AtEOF() && c.Conn.SetDeadline(time.Time{}) == nil
+	isAtEOF := c.Source != nil && c.Source.AtEOF()
+	return c.first == nil && len(c.ahead) == 0 && !isAtEOF && c.Conn.SetDeadline(time.Time{}) == nil
 }
 
 // halfClose half-closes the TCP connection to tell the comet to end a poll. It does not block. The answer is still read,

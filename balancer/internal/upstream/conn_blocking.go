@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
@@ -16,15 +17,18 @@ type blocking struct {
 	from    Origin   // the client that it was opened for
 	binding *Binding // the client connection that it is reserved for; nil if it is shared
 	Conn    net.Conn
+	lent    eventloop.Conn // the same as Conn if an event loop has lent it, and then Source and socket are nil
 	Source  *chunk.Source
 	socket  syscall.RawConn
 	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
 
-	ClientErr error        // the client broke off within the request
-	Upload    *upload      // passes the body of the present request on; nil when there is none, or it ended
-	ahead     []byte       // unconsumed answer bytes read by an event loop
-	first     *chunk.Chunk // the beginning of an answer, and how much of it was taken
-	taken     int
+	ClientErr   error        // the client broke off within the request
+	Upload      *upload      // passes the body of the present request on; nil when there is none, or it ended
+	ahead       []byte       // unconsumed answer bytes read by an event loop
+	aheadBuffer *[]byte      // has those bytes, if it is from largeBuffers
+	first       *chunk.Chunk // the beginning of an answer, and how much of it was taken
+	taken       int
+	beforeRead  func() error // see BeginStream
 
 	// Guarded by Pool.mu.
 	interrupted bool // its wait was interrupted, for the reason in why
@@ -62,10 +66,13 @@ func (b *blocking) interrupt(why Stage) {
 
 // Read reads the answer, beginning with what awaitAnswer has read already.
 func (c *Conn) Read(p []byte) (int, error) {
+	if c.beforeRead != nil {
+		if err := c.beforeRead(); err != nil {
+			return 0, err
+		}
+	}
 	if len(c.ahead) > 0 {
-		n := copy(p, c.ahead)
-		c.ahead = c.ahead[n:]
-		return n, nil
+		return c.readAhead(p), nil
 	}
 	if c.first == nil {
 		n, err := c.Conn.Read(p)
@@ -86,6 +93,7 @@ func (c *Conn) TakeBuffered() []byte {
 	if c.first == nil {
 		ahead := c.ahead
 		c.ahead = nil
+		c.aheadBuffer = nil
 		return ahead
 	}
 	p := append([]byte(nil), c.first.Bytes()[c.taken:]...)

@@ -45,8 +45,10 @@ func (p *Pool) interruptIf(o Outage, selects func(*Request) bool) {
 	p.CloseIdle()
 }
 
-// BeginStream registers a connection whose response is being streamed, until EndStream is called.
-func (c *Conn) BeginStream() {
+// BeginStream registers a connection whose response is being streamed, until EndStream is called. Meanwhile, Read first calls
+// beforeRead, and fails if that does.
+func (c *Conn) BeginStream(beforeRead func() error) {
+	c.beforeRead = beforeRead
 	c.Pool.mu.Lock()
 	defer c.Pool.mu.Unlock()
 	c.Pool.streams[c] = struct{}{}
@@ -54,6 +56,7 @@ func (c *Conn) BeginStream() {
 
 // EndStream undoes BeginStream.
 func (c *Conn) EndStream() {
+	c.beforeRead = nil
 	c.Pool.mu.Lock()
 	defer c.Pool.mu.Unlock()
 	delete(c.Pool.streams, c)

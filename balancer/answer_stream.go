@@ -1,0 +1,173 @@
+package balancer
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+)
+
+// answerBody is the body of an answer that is passed on as it comes. fasthttp reads
+// it once the handler has returned, and closes it on every path.
+type answerBody struct {
+	client  net.Conn
+	w       *upstream.Conn
+	limits  *Limits
+	header  *fasthttp.ResponseHeader // the client's, which gets the trailers
+	framing *fasthttp.Response       // takes the framing off
+	src     io.Reader
+	finish  func(clean bool)
+	chunked bool
+	ended   bool
+	rec     *requestRecord // how much was passed on
+	batch   *writeBatch    // nil if each write goes to the client at once
+
+	ahead    []byte // read by readAhead, and not passed on yet
+	aheadErr error  // what ended readAhead early
+}
+
+func newAnswerBody(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, length int, limits *Limits, finish func(bool)) *answerBody {
+	framing := fasthttp.AcquireResponse()
+	framing.StreamBody = true
+	framing.Header.SetContentLength(length)
+	_ = framing.ReadBody(br, 0) // cannot fail: a streamed body is read later
+	setAnswerSource(ctx.Conn(), w.Conn)
+	b := &answerBody{
+		client: ctx.Conn(), w: w, limits: limits, header: &ctx.Response.Header,
+		framing: framing, src: framing.BodyStream(), finish: finish, chunked: length == headers.Chunked,
+	}
+	w.BeginStream(b.awaitServer)
+	return b
+}
+
+// prepareStream is called if the frontend is to stream the body of a response.
+func (b *Balancer) prepareStream(rq *request, body *answerBody) {
+	if rq.IsForApplication() { // The stream may last for hours.
+		rq.out.Worker.Blocking()
+	}
+	isSentInChunks := body.header.ContentLength() == headers.Chunked
+	// A program's own handler may wrap the body, and read it in another goroutine.
+	if c := clientConnOf(body.client); c != nil && isSentInChunks && !b.hasOwnHandler {
+		body.batch = c.beginBatch(body.limits.WriteTimeout)
+	}
+}
+
+// awaitServer is called before each read from the server, whose time begins when the client has taken all that came before.
+func (b *answerBody) awaitServer() error {
+	err := b.batch.flush()
+	b.w.Conn.SetReadDeadline(time.Now().Add(b.limits.ConnectTimeout))
+	return err
+}
+
+// setAnswerSource records on the client's connection which comet connection streams its answer.
+func setAnswerSource(client, comet net.Conn) {
+	if c := clientConnOf(client); c != nil {
+		c.setAnswerSource(comet)
+	}
+}
+
+// readAhead reads the response to a handshake before its head is relayed, since the result decides about cookies.
+func (b *answerBody) readAhead() {
+	b.ahead, b.aheadErr = io.ReadAll(io.LimitReader(b, maxBufferedAnswer))
+	if b.aheadErr != nil {
+		b.rec.sniffer.result = fleet.HandshakeError
+	}
+}
+
+// Read applies its timeouts to each pause on either side, not to the whole transfer.
+func (b *answerBody) Read(p []byte) (int, error) {
+	switch {
+	case len(b.ahead) > 0:
+		n := copy(p, b.ahead)
+		b.ahead = b.ahead[n:]
+		return n, nil
+	case b.aheadErr != nil:
+		return 0, b.aheadErr
+	case b.ended:
+		return 0, io.EOF
+	}
+	n, err := b.src.Read(p)
+	if b.rec.bytesOut == 0 {
+		b.rec.noteSessionUnknown(p[:n])
+	}
+	b.rec.bytesOut += int64(n)
+	if n > 0 && b.rec.relayedFrom != nil {
+		b.rec.relayedFrom.Current().NoteResponse()
+	}
+	b.rec.inspectAnswer(p[:n])
+	if errors.Is(err, io.EOF) && b.chunked && b.w.PeerClosed {
+		err = io.ErrUnexpectedEOF // fasthttp mistakes EOF between two chunks for the end of the body
+	}
+	if u := b.w.Upload; u != nil && n > 0 {
+		u.ExtendDeadlines()
+	}
+	if errors.Is(err, io.EOF) {
+		b.ended = true
+		b.rec.sniffer.finishAnswer(b.header.StatusCode(), string(b.header.ContentEncoding()))
+		for _, name := range b.header.PeekTrailerKeys() {
+			b.header.SetBytesKV(name, b.framing.Header.PeekBytes(name))
+		}
+	} else if err != nil {
+		err = errors.Join(errCutShort, err)
+	}
+	if b.batch == nil {
+		b.client.SetWriteDeadline(time.Now().Add(b.limits.WriteTimeout))
+	}
+	return n, err
+}
+
+var errCutShort = errors.New("the server's response was cut short")
+
+// Close gives the connection back if the answer was read to its end.
+func (b *answerBody) Close() error {
+	if b.finish == nil {
+		return nil
+	}
+	err := b.batch.end()
+	setAnswerSource(b.client, nil)
+	b.w.EndStream()
+	_ = b.framing.CloseBodyStream() // it closes nothing, and cannot fail
+	fasthttp.ReleaseResponse(b.framing)
+	b.finish(b.ended && err == nil)
+	b.finish = nil
+	return err
+}
+
+// streamUntilClose passes on a body of unknown length to a client of HTTP/1.0, which
+// knows no chunks: the end of the connection is the end of the body.
+func (b *answerBody) streamUntilClose(ctx *fasthttp.RequestCtx) {
+	ctx.Response.Header.Del(fasthttp.HeaderTransferEncoding)
+	ctx.Response.Header.SetConnectionClose()
+	head := new([]byte)
+	ctx.SetUserValue(hijackedHead{}, head)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		defer conn.Close()
+		defer b.Close()
+		conn.SetWriteDeadline(time.Now().Add(b.limits.WriteTimeout))
+		if _, err := conn.Write(*head); err == nil {
+			_, _ = io.Copy(conn, onlyReader{b}) // closing is the only way to signal an error
+		}
+	})
+}
+
+// hijackedHead is the key of the user value into which saveHijackedHead puts the head for streamUntilClose.
+type hijackedHead struct{}
+
+// saveHijackedHead is called when the handler has added its cookies and other headers to an answer.
+func saveHijackedHead(ctx *fasthttp.RequestCtx) {
+	if head, ok := ctx.UserValue(hijackedHead{}).(*[]byte); ok {
+		*head = bytes.Clone(ctx.Response.Header.Header())
+	}
+}
+
+// onlyReader hides every method but Read.
+type onlyReader struct{ io.Reader }

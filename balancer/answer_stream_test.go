@@ -1,0 +1,135 @@
+package balancer
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// The server sends each piece only when the client has the content of the one before, wherever that ends within the framing.
+func TestStreamIsNotDelayed(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		long := strings.Repeat("x", 1<<17)
+		pieces := make(chan string, 1)
+		defer close(pieces)
+		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+			conn, _ := hijack(w)
+			defer conn.Close()
+			io.WriteString(conn, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+			for piece := range pieces {
+				io.WriteString(conn, piece)
+			}
+		}))
+		body := b.openStream(20 * time.Second)
+		for _, step := range []struct{ piece, content string }{
+			{"1\r\na\r\n", "a"}, {"1\r\nb\r\n1\r\nc\r\n4", "bc"}, {"\r\nde", "de"}, {"fg\r\n20000\r\n", "fg"}, {long + "\r\n0\r\n", long},
+		} {
+			pieces <- step.piece
+			got := make([]byte, len(step.content))
+			if _, err := io.ReadFull(body, got); err != nil || string(got) != step.content {
+				t.Fatalf("after %.40q, the client has %.40q: %v", step.piece, got, err)
+			}
+		}
+		pieces <- "\r\n"
+		if rest, err := io.ReadAll(body); len(rest) > 0 || err != nil {
+			t.Errorf("the stream ends with %q, %v", rest, err)
+		}
+	})
+}
+
+func (r *testBalancer) openStream(within time.Duration) io.Reader {
+	r.t.Helper()
+	conn := r.connection()
+	conn.SetDeadline(time.Now().Add(within))
+	io.WriteString(conn, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n")
+	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return res.Body
+}
+
+// The time that one side takes does not count against the other.
+func TestStreamOutlastsPausesOfEitherSide(t *testing.T) {
+	const short, pause, long = 10 * time.Second, 20 * time.Second, time.Minute
+	const parts, size = 3, 1 << 20
+	for _, c := range []struct{ clientPause, serverPause, writeTimeout, connectTimeout time.Duration }{
+		{pause, 0, long, short}, {0, pause, short, long},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.Limits.WriteTimeout = c.writeTimeout
+				cfg.Limits.ConnectTimeout = c.connectTimeout
+				b := startWithComets(t, cfg, newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+					for range parts {
+						w.Write(make([]byte, size))
+						w.(http.Flusher).Flush()
+						time.Sleep(c.serverPause)
+					}
+				}))
+				body := b.openStream(time.Hour)
+				time.Sleep(c.clientPause)
+				if n, err := io.Copy(io.Discard, body); n != parts*size || err != nil {
+					t.Errorf("got %d bytes of %d: %v", n, parts*size, err)
+				}
+			})
+		})
+	}
+}
+
+// writeLog is a connection that records its writes, and fails them if it has an error.
+type writeLog struct {
+	tcpConn
+	writes []string
+	err    error
+}
+
+func (w *writeLog) SetWriteDeadline(time.Time) error { return nil }
+
+func (w *writeLog) Write(p []byte) (int, error) {
+	w.writes = append(w.writes, string(p))
+	return len(p), w.err
+}
+
+func TestBatchJoinsWritesAndKeepsNoBuffer(t *testing.T) {
+	t.Parallel()
+	log := new(writeLog)
+	c := newClientConn(log, nil)
+	batch := c.beginBatch(time.Second)
+	io.WriteString(c, "a")
+	io.WriteString(c, "b")
+	if err := batch.flush(); err != nil || batch.pending != nil {
+		t.Errorf("a flush returns %v, and leaves the buffer %v", err, batch.pending)
+	}
+	io.WriteString(c, "c")
+	err := batch.end()
+	io.WriteString(c, "d")
+	if got := fmt.Sprint(log.writes); got != "[ab c d]" || err != nil {
+		t.Errorf("the writes are %s, %v, want ab, c and d", got, err)
+	}
+}
+
+// Otherwise a response could have a hole.
+func TestBatchWritesNothingAfterAFailure(t *testing.T) {
+	t.Parallel()
+	log := &writeLog{err: io.ErrShortWrite}
+	c := newClientConn(log, nil)
+	batch := c.beginBatch(time.Second)
+	io.WriteString(c, "a")
+	first := batch.flush()
+	log.err = nil
+	io.WriteString(c, "b")
+	if last := batch.end(); first == nil || !errors.Is(last, first) || len(log.writes) != 1 {
+		t.Errorf("got %v and %v with the writes %q, want the same error twice and one write", first, last, log.writes)
+	}
+}

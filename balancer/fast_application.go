@@ -1,0 +1,68 @@
+package balancer
+
+import (
+	"sync/atomic"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+)
+
+// The fast path has no rules for the cookies of application requests. It relays a response only if those rules would leave it alone
+// (see mayBindWithoutLogin), and gives the handler all others. TestApplicationRequestsBothWays compares the two paths.
+
+// appRequest is what the fast path keeps of an application request until its response comes.
+type appRequest struct {
+	keys           fleet.RoutingKeys
+	decision       fleet.Decision
+	awaitedByDrain *atomic.Int64
+}
+
+// maxFastUpload limits the body of an application request on the fast path. A socket's send buffer takes that much, so the
+// server gets all of it even if it responds before it reads.
+const maxFastUpload = 32 << 10
+
+// checkAppHead decides by its head whether the application request in the loop's scratch space can stay on the fast path.
+// Of its body of length bytes, arrived have been read. The loop waits for no more of it than the handler would.
+func (l *fastLoop) checkAppHead(length, arrived int) exitReason {
+	isStreamed := arrived < length && arrived >= maxBufferedBody
+	switch {
+	case l.b.pages != nil, isUnderPath(&l.header, endpoint.APIPath):
+		return exitOther
+	case length > maxFastUpload, isStreamed:
+		return exitLarge
+	}
+	return exitNone
+}
+
+// readAppRequest completes rq for an application request.
+func (l *fastLoop) readAppRequest(rq *request, body []byte) exitReason {
+	rq.readBrowserFacts(&l.header)
+	rq.out.Body = body
+	if len(body) == 0 && !headers.HasContentLength(&l.header) {
+		rq.head.Body = headers.NoBody
+	}
+	if rq.mayBeStrayHandshake() {
+		return exitOther
+	}
+	return exitNone
+}
+
+// routeAppRequest returns a decision without a server if the browser is to be placed or bound.
+func (l *fastLoop) routeAppRequest(rq *request) fleet.Decision {
+	d, ok := l.b.fleet.RouteWithoutPlacing(&rq.RoutingKeys)
+	if !ok || rq.mayBindWithoutLogin(d) {
+		return fleet.Decision{}
+	}
+	return d
+}
+
+// AcceptsAnswer implements upstream.AnswerHandler.
+func (c *fastConn) AcceptsAnswer(a upstream.Answer) bool {
+	if c.app == nil {
+		return true
+	}
+	mayRefuteChecks := c.comet.Current().FailsChecks() // see noteApplicationResponse
+	return !a.SetsCookie && !mayRefuteChecks
+}

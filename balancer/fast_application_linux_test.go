@@ -1,0 +1,187 @@
+package balancer
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+const (
+	rawPage   = "GET /page HTTP/1.1\r\nHost: h\r\n\r\n"
+	rawUpload = "PUT /page HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"
+)
+
+// heldPage is an application request that waits in an event loop.
+type heldPage struct {
+	*testBalancer
+	server  *fakeComet
+	conn    testenv.Conn
+	release chan struct{}
+}
+
+func holdPage(t *testing.T, cfg Config, request string) *heldPage {
+	needsFastPath(t)
+	p := &heldPage{release: make(chan struct{})}
+	p.server = newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) {
+		select {
+		case <-p.release:
+		case <-t.Context().Done():
+		}
+	})
+	p.testBalancer = startWithComets(t, cfg, p.server)
+	p.conn = p.connection()
+	p.conn.SetDeadline(time.Now().Add(20 * time.Second))
+	io.WriteString(p.conn, request)
+	p.untilFast("the server has the request", func(c *fastConn) bool { return c.app != nil && p.server.requests() == 1 })
+	return p
+}
+
+func (p *heldPage) mustGet(status int) {
+	p.t.Helper()
+	if res, body := httpAnswer(p.t, bufio.NewReader(p.conn)); res.StatusCode != status {
+		p.t.Errorf("got %s %q, want %d", res.Status, body, status)
+	}
+}
+
+func TestDrainWaitsForRequestsInALoop(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string][2]int64{rawPage: {1, 0}, rawUpload: {0, 1}} {
+		p := holdPage(t, quickConfig(), request)
+		load := p.comet(p.server).Load
+		counts := func() [2]int64 { return [2]int64{load.Downloads.Load(), load.Uploads.Load()} }
+		during := counts()
+		close(p.release)
+		p.mustGet(http.StatusOK)
+		if after := counts(); during != want || after != [2]int64{} {
+			t.Errorf("%q: downloads and uploads were %v and then %v, want %v and then none", request, during, after, want)
+		}
+	}
+}
+
+func TestHalfCloseEndsNoApplicationRequest(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawPage)
+	p.untilFast("the request is old", func(c *fastConn) bool {
+		c.began = c.began.Add(-upstream.WatchDelay)
+		return true
+	})
+	p.conn.CloseWrite()
+	p.untilFast("the loop has noticed", func(c *fastConn) bool { return c.hungUp })
+	close(p.release)
+	p.mustGet(http.StatusOK)
+}
+
+func TestApplicationRequestInALoopEnduresAPause(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawUpload)
+	p.interruptForOutage(p.comet(p.server), upstream.Paused)
+	p.syncLoops()
+	close(p.release)
+	p.mustGet(http.StatusOK)
+}
+
+func TestApplicationRequestInALoopIsGivenUpWithItsServer(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawUpload)
+	p.interruptApplication(resourcesOf(p.comet(p.server)))
+	p.mustGet(http.StatusBadGateway)
+}
+
+func TestRequestThatOutlastsAStopIsLogged(t *testing.T) {
+	t.Parallel()
+	cfg := quickConfig()
+	cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
+	p := holdPage(t, cfg, rawPage)
+	p.fast.closeAll()
+	p.stop()
+	if log, err := os.ReadFile(cfg.AccessLog); strings.Count(string(log), `"by":"nobody"`) != 1 {
+		t.Errorf("got %q, %v, want one request without a response", log, err)
+	}
+}
+
+func TestFailingPagesInALoopCountAgainstTheirServer(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/broken" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	cfg := quickConfig()
+	cfg.TrustedProxies = []string{"127.0.0.1"}
+	b := startWithComets(t, cfg, a)
+	const visitors = 20
+	for _, path := range []string{"/broken", "/"} {
+		for i := range visitors {
+			b.get(path, "Accept: text/html", b.affinityOf(a), fmt.Sprint("X-Forwarded-For: ", clientIP(i<<8)))
+		}
+		warnings := fmt.Sprint(b.Comets()[0].Warnings)
+		if isBlamed := strings.Contains(warnings, "server errors"); isBlamed != (path == "/broken") {
+			t.Errorf("after %s, the warnings are %s", path, warnings)
+		}
+	}
+	if got := b.fastAnswers(); got != 2*visitors {
+		t.Errorf("the loops relayed %d responses, want all", got)
+	}
+}
+
+func TestServerConnectionReturnsToItsLoop(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	for _, request := range []string{rawPage, rawRequest(connectBody("1", "x"))} {
+		hasHead := make(chan struct{}, 1)
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("X-Connection", r.RemoteAddr)
+			w.(http.Flusher).Flush()
+			<-hasHead
+			io.WriteString(w, "[]")
+		})
+		b := startWithComets(t, quickConfig(), a)
+		conn := b.connection()
+		conn.SetDeadline(time.Now().Add(20 * time.Second))
+		br := bufio.NewReader(conn)
+		used := make(map[string]int)
+		const requests = 20
+		for range requests {
+			io.WriteString(conn, request)
+			res, err := http.ReadResponse(br, nil)
+			hasHead <- struct{}{}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if body, err := io.ReadAll(res.Body); string(body) != "[]" || err != nil {
+				t.Fatalf("got %q, %v", body, err)
+			}
+			used[res.Header.Get("X-Connection")]++
+		}
+		streamed, open := b.scrape("lane_exits_total", "reason=answer"), resourcesOf(b.comet(a)).pool.NumConns()
+		if len(used) != 1 || open != 1 || streamed != requests {
+			t.Errorf("%.12q: %v streams used the connections %v, and %d are counted, want one", request, streamed, used, open)
+		}
+	}
+}
+
+// The error is split between two chunks.
+func TestLoopReadsABayeuxReplyInChunks(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b, server := startWithTap(t, nil)
+	first, second, _ := strings.Cut(sessionUnknown, "::")
+	server.answerWith(fmt.Sprintf("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s:\r\n%x\r\n:%s\r\n0\r\n\r\n", len(first)+1, first, len(second)+1, second))
+	conn := b.connection()
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	io.WriteString(conn, strings.Replace(rawRequest(connectBody("1", "x")), "h:8080", "h", 1))
+	_, body := httpAnswer(t, bufio.NewReader(conn))
+	if unknown := metricValue(t, resourcesOf(b.fleet.Snapshot().Comets[0]).counts.unknown); body != sessionUnknown || unknown != 1 || b.fastAnswers() != 1 {
+		t.Errorf("got %q, with %v unknown sessions and %d responses in a loop, want one each", body, unknown, b.fastAnswers())
+	}
+}
