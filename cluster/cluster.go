@@ -131,11 +131,8 @@ func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 	// node would get no goodbye.
 	g.broadcastMeta(0)
 	g.transport.waitForInbound(c.cfg.LeaveTimeout / inboundWaitDivisor)
-	u.flush()
-	others := c.View().liveAddrs()
-	delete(others, g.advertisedAddr())
 	u.inbox.put(event{member: c.local.node.memberName(), goodbye: true}) // Its own view must not show a failure either.
-	g.sendGoodbyes(c.local.node.memberName(), slices.Collect(maps.Keys(others)))
+	c.sayGoodbye(g, u)
 	// Announce again and wait, because the leave message replaces any update not yet sent.
 	g.broadcastMeta(time.Until(deadline))
 	if err := g.leave(time.Until(deadline)); err != nil {
@@ -145,6 +142,15 @@ func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 		}
 		c.logs.logLimited(lineWarn, level, fmt.Sprintf("could not tell all nodes that this one is leaving: %v", err))
 	}
+	c.sayGoodbye(g, u) // More nodes may have joined meanwhile.
+}
+
+// sayGoodbye tells each other live node that is known by now.
+func (c *Cluster) sayGoodbye(g *gossip, u *updater) {
+	u.flush()
+	others := c.View().liveAddrs()
+	delete(others, g.advertisedAddr())
+	g.sendGoodbyes(c.local.node.memberName(), slices.Collect(maps.Keys(others)))
 }
 
 // anyOtherNodeUp reports whether any other node is still Up.

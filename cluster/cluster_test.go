@@ -451,6 +451,27 @@ func TestJoiningNodeGetsTheGoodbye(t *testing.T) {
 	})
 }
 
+func TestNodeThatJoinsDuringADepartureGetsTheGoodbye(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
+		join := func(name string, seeds ...string) *node {
+			cfg := testConfig(name, "t1")
+			cfg.Role = RoleComet
+			cfg.MoveKey = "key"
+			cfg.Join = seeds
+			return start(t, net, cfg)
+		}
+		a := join("a")
+		b := join("b", a.Addr())
+		allSee(a, b)
+		a.stop(nil)
+		b.awaitState(a, Leaving)
+		time.Sleep(5 * time.Millisecond) // The first goodbyes have been sent, and the departure takes several rounds of gossip.
+		join("c", a.Addr()).awaitState(a, Left)
+	})
+}
+
 func TestOpenStreamDoesNotBlockTheGoodbye(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

@@ -21,6 +21,7 @@
 //     once, or as Failed if both messages were lost. A comet that moves sessions is Failed even if only its goodbye is
 //     missing, because it may just be paused. Before it says goodbye, a node waits up to a quarter of
 //     [Config.LeaveTimeout] for state exchanges in progress, so that nodes that are just joining get the goodbye too.
+//     It repeats the goodbye as its last act, for those that have joined since.
 //   - Nodes never stop looking for lost ones. memberlist forgets a node once it has given up on it. So every node keeps
 //     dialling the members that it lost and the addresses in its join list, whose names it resolves each time. This
 //     finds a node that restarts without a join list of its own, and rejoins the halves of a split.
