@@ -1,8 +1,6 @@
 package balancer
 
 import (
-	"sync/atomic"
-
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -14,9 +12,9 @@ import (
 
 // appRequest is what the fast path keeps of an application request until its response comes.
 type appRequest struct {
-	keys           fleet.RoutingKeys
-	decision       fleet.Decision
-	awaitedByDrain *atomic.Int64
+	keys     fleet.RoutingKeys
+	decision fleet.Decision
+	counted  loadCount
 }
 
 // maxFastUpload limits the body of an application request on the fast path. A socket's send buffer takes that much, so the

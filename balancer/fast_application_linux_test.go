@@ -17,6 +17,7 @@ import (
 
 const (
 	rawPage   = "GET /page HTTP/1.1\r\nHost: h\r\n\r\n"
+	rawLogin  = "POST /login HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"
 	rawUpload = "PUT /page HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"
 )
 
@@ -31,7 +32,10 @@ type heldPage struct {
 func holdPage(t *testing.T, cfg Config, request string) *heldPage {
 	needsFastPath(t)
 	p := &heldPage{release: make(chan struct{})}
-	p.server = newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) {
+	p.server = newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/login" {
+			w.Header().Set("Set-Cookie", "sid=1")
+		}
 		select {
 		case <-p.release:
 		case <-t.Context().Done():
@@ -54,7 +58,7 @@ func (p *heldPage) mustGet(status int) {
 
 func TestDrainWaitsForRequestsInALoop(t *testing.T) {
 	t.Parallel()
-	for request, want := range map[string][2]int64{rawPage: {1, 0}, rawUpload: {0, 1}} {
+	for request, want := range map[string][2]int64{rawPage: {1, 0}, rawUpload: {0, 1}, rawLogin: {0, 1}} {
 		p := holdPage(t, quickConfig(), request)
 		load := p.comet(p.server).Load
 		counts := func() [2]int64 { return [2]int64{load.Downloads.Load(), load.Uploads.Load()} }
@@ -65,6 +69,72 @@ func TestDrainWaitsForRequestsInALoop(t *testing.T) {
 			t.Errorf("%q: downloads and uploads were %v and then %v, want %v and then none", request, during, after, want)
 		}
 	}
+}
+
+func TestRequestOnItsWayToTheHandlerIsAwaitedAndNotIdle(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawUpload)
+	p.untilFast("the request has failed", func(c *fastConn) bool {
+		c.cometConn.Close()
+		h := c.handoffAfterSend(&upstream.Failure{Stage: upstream.Sent, Err: io.EOF}, nil)
+		client := c.loop.newClientConn(clientSocket{}, h)
+		p.clients.remove(client)
+		if uploads := c.comet.Load.Uploads.Load(); uploads != 1 || client.idleSince.Load() != 0 {
+			t.Errorf("%d uploads, and idle since %d, want one that is not idle", uploads, client.idleSince.Load())
+		}
+		c.handToHandler(exitFailed, h)
+		return true
+	})
+	p.mustGet(http.StatusBadGateway)
+}
+
+func TestReloadRedirectsNoRequestThatWasSent(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawLogin)
+	cfg := *p.conf()
+	cfg.TLS.RedirectPort = 8443
+	p.live.current.Store(liveOf(t, cfg).current.Load())
+	close(p.release)
+	p.mustGet(http.StatusOK)
+}
+
+func TestLoopMakesRoomForTheHandler(t *testing.T) {
+	t.Parallel()
+	cfg := quickConfig()
+	cfg.Limits.Comet.MaxConns = 1
+	cfg.Limits.MaxIdleTime = time.Hour
+	p := holdPage(t, cfg, rawPage)
+	close(p.release)
+	p.mustGet(http.StatusOK)
+	p.get("/page", "Connection: close")
+	p.until("one connection to the server is left", func() bool { return resourcesOf(p.comet(p.server)).pool.NumConns() == 1 })
+}
+
+func TestStopClosesASlowClientAfterItsResponse(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b, conn := startWithSlowClient(t, quickConfig())
+	b.untilFast("the response is being written", writes)
+	b.inLoops((*fastLoop).beginShutdown)
+	if got, err := io.ReadAll(conn); !strings.HasSuffix(string(got), slowAnswer) || err != nil {
+		t.Errorf("got %d bytes and %v, want the response and the end of the connection", len(got), err)
+	}
+}
+
+func TestUploadThatWasStillDiallingIsSentAgain(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	a := newFakeComet(t, "a", answerOK)
+	b := startWithComets(t, quickConfig(), a)
+	p := &heldPage{testBalancer: b, conn: b.connection()}
+	p.conn.SetDeadline(time.Now().Add(20 * time.Second))
+	pool := resourcesOf(b.comet(a)).pool
+	b.untilFast("the dial is interrupted", func(c *fastConn) bool {
+		c.handleRequest([]byte(rawUpload))
+		c.loop.poolFor(pool).Interrupt(upstream.Lost)
+		return true
+	})
+	p.mustGet(http.StatusOK)
 }
 
 func TestHalfCloseEndsNoApplicationRequest(t *testing.T) {

@@ -203,6 +203,8 @@ func (l *fastLoop) beginShutdown() {
 		switch {
 		case c.state == clientIdle && c.sentData:
 			c.closeIfStillIdle()
+		case c.state == clientWriting:
+			c.closeAfterWrite = true
 		case c.state == clientDetached:
 			c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
 		}

@@ -137,12 +137,12 @@ func TestFleetConcurrently(t *testing.T) {
 				for n := range 300 {
 					d := b.fleet.Route(&RoutingKeys{Handshake: n%2 == 0, IP: testIP(n)})
 					if d.Comet != nil {
-						end := d.Comet.Load.Begin()
+						d.Comet.Load.Busy.Add(1)
 						if n%50 == i {
 							b.fleet.ReportRefused(d.Comet)
 						}
 						b.fleet.ReportAnswer(d.Comet)
-						end()
+						d.Comet.Load.Busy.Add(-1)
 					}
 					b.fleet.Status()
 				}

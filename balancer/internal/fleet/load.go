@@ -15,15 +15,6 @@ type Load struct {
 	browsers browserCounts
 }
 
-// Begin counts a request, a held poll or a tunnel until the returned func is called.
-func (l *Load) Begin() (end func()) {
-	l.Busy.Add(1)
-	return l.Done
-}
-
-// Done ends what Begin began.
-func (l *Load) Done() { l.Busy.Add(-1) }
-
 // Known is how many sessions the comet says it has, or this balancer serves if those are more.
 func (l *Load) Known() int64 { return max(l.gossiped.Load(), l.Busy.Load()) }
 

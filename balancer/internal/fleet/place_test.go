@@ -102,13 +102,10 @@ func TestLoad(t *testing.T) {
 	}
 	is(5)
 	for range 7 {
-		l.Begin()
+		l.Busy.Add(1)
 	}
 	is(7) // it has not said so yet, but they are there
-	l.Done()
-	is(6)
-	end := l.Begin()
-	end()
+	l.Busy.Add(-1)
 	is(6)
 }
 

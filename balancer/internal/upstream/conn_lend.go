@@ -66,6 +66,7 @@ func (c *Conn) returnToLoop() {
 			return
 		}
 		w.link()
+		w.spoiled = !w.Sock.Quiet() // The goroutine may have stopped reading just before stray bytes.
 		p.Put(w)
 	})
 	if !isPosted {
