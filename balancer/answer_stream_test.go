@@ -10,8 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
+
+const chunkedHead = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 
 // The server sends each piece only when the client has the content of the one before, wherever that ends within the framing.
 func TestStreamIsNotDelayed(t *testing.T) {
@@ -23,7 +30,7 @@ func TestStreamIsNotDelayed(t *testing.T) {
 		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
 			conn, _ := hijack(w)
 			defer conn.Close()
-			io.WriteString(conn, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+			io.WriteString(conn, chunkedHead)
 			for piece := range pieces {
 				io.WriteString(conn, piece)
 			}
@@ -131,5 +138,43 @@ func TestBatchWritesNothingAfterAFailure(t *testing.T) {
 	io.WriteString(c, "b")
 	if last := batch.end(); first == nil || !errors.Is(last, first) || len(log.writes) != 1 {
 		t.Errorf("got %v and %v with the writes %q, want the same error twice and one write", first, last, log.writes)
+	}
+}
+
+func TestChunksAreBatchedExceptBehindAProgramsHandler(t *testing.T) {
+	t.Parallel()
+	for _, own := range []bool{false, true} {
+		body := &answerBody{client: newClientConn(new(writeLog), nil), header: new(fasthttp.ResponseHeader), limits: new(Limits)}
+		body.header.SetContentLength(headers.Chunked)
+		(&Balancer{hasOwnHandler: own}).prepareStream(new(request), body)
+		if (body.batch == nil) != own {
+			t.Errorf("with a handler of the program: %v, the batch is %v", own, body.batch)
+		}
+	}
+}
+
+func TestStreamEndsWhenItsClientStalls(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Limits.WriteTimeout = time.Second
+		b := startWithComets(t, cfg, newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, 8<<20)) }))
+		body := b.openStream(time.Hour)
+		time.Sleep(5 * time.Second)
+		if _, err := io.Copy(io.Discard, body); err == nil {
+			t.Error("the client was not dropped")
+		}
+	})
+}
+
+func TestApplicationStreamFreesItsWorker(t *testing.T) {
+	t.Parallel()
+	var isFreed bool
+	rq := new(request)
+	rq.Kind = fleet.KindAppRequest
+	rq.out.Worker = workerpool.Forbidding(func() { isFreed = true })
+	new(Balancer).prepareStream(rq, &answerBody{header: new(fasthttp.ResponseHeader)})
+	if !isFreed {
+		t.Error("the stream keeps one of the few workers")
 	}
 }

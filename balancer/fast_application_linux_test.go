@@ -255,3 +255,96 @@ func TestLoopReadsABayeuxReplyInChunks(t *testing.T) {
 		t.Errorf("got %q, with %v unknown sessions and %d responses in a loop, want one each", body, unknown, b.fastAnswers())
 	}
 }
+
+func TestPollAfterAPageIsNoDownload(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawPage)
+	close(p.release)
+	p.mustGet(http.StatusOK)
+	p.server.serve(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	io.WriteString(p.conn, rawRequest(connectBody("1", "x")))
+	p.untilFast("the poll is held", func(c *fastConn) bool { return c.state == clientForwarded })
+	if n := p.comet(p.server).Load.Downloads.Load(); n != 0 {
+		t.Errorf("a poll counts as %d downloads", n)
+	}
+}
+
+func TestPollOutlastsAnApplicationThatIsGivenUp(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	release := make(chan struct{})
+	a := newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) { <-release })
+	defer close(release)
+	b := startWithComets(t, quickConfig(), a)
+	io.WriteString(b.connection(), rawRequest(connectBody("1", "x")))
+	b.until("the poll is held", func() bool { return a.requests() == 1 })
+	b.interruptApplication(resourcesOf(b.comet(a)))
+	b.syncLoops()
+	if b.scrape("lane_exits_total", "reason="+exitFailed.String()) != 0 {
+		t.Error("the poll was interrupted")
+	}
+}
+
+func TestOutageInterruptsAConnectionThatHasReturned(t *testing.T) {
+	t.Parallel()
+	p := holdPage(t, quickConfig(), rawPage)
+	close(p.release)
+	p.mustGet(http.StatusOK)
+	p.server.serve(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Set-Cookie", "sid=1") })
+	io.WriteString(p.conn, rawPage)
+	p.mustGet(http.StatusOK)
+	p.untilFast("the client is back", func(c *fastConn) bool { return c.state == clientIdle })
+	p.server.serve(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	io.WriteString(p.conn, rawUpload)
+	p.until("the server has it", func() bool { return p.server.requests() == 3 })
+	p.interruptApplication(resourcesOf(p.comet(p.server)))
+	p.mustGet(http.StatusBadGateway)
+}
+
+func TestLoopAddsAHeaderToAChunkedResponse(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	release := make(chan struct{})
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+		conn, _ := hijack(w)
+		defer conn.Close()
+		<-release
+		io.WriteString(conn, chunkedHead+"2\r\nok\r\n0\r\n\r\n")
+	})
+	b := startWithComets(t, quickConfig(), a)
+	conn := b.connection()
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	io.WriteString(conn, rawPage)
+	b.until("the server has it", func() bool { return a.requests() == 1 })
+	b.inLoops(func(l *fastLoop) { l.stopping = true })
+	close(release)
+	if res, body := httpAnswer(t, bufio.NewReader(conn)); !res.Close || body != "ok" {
+		t.Errorf("got %v and %q, want Connection: close and ok", res.Header, body)
+	}
+}
+
+func TestResponseThatMayRefuteChecksLeavesTheLoop(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	a := newFakeComet(t, "a", answerOK)
+	b := startWithComets(t, quickConfig(), a)
+	c := &fastConn{app: new(appRequest), comet: b.comet(a)}
+	a.kill()
+	b.until("a check fails", c.comet.FailsChecks)
+	if c.AcceptsAnswer(upstream.Answer{Status: 200}) {
+		t.Error("the loop relays a response that may refute the checks")
+	}
+}
+
+// Without the cookie key, only the count of new browsers keeps a navigation out of the loop.
+func TestOnlyTheHandlerPlacesABrowser(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	cfg := quickConfig()
+	cfg.Keys.Cookie = false
+	b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
+	b.get("/", "Accept: text/html")
+	if got := b.scrape("lane_exits_total", "reason=route"); got != 1 {
+		t.Errorf("%v requests have left the loop to be routed, want 1", got)
+	}
+}

@@ -326,7 +326,7 @@ func TestFastPathNoticesTheEnd(t *testing.T) {
 func TestFastPathLeavesStalledAnswers(t *testing.T) {
 	testenv.NeedRealTime(t)
 	for name, answer := range map[string]string{
-		"long":      "HTTP/1.1 200 OK\r\nContent-Length: 40000\r\n\r\nhalf",
+		"long":      fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\nhalf", upstream.MaxLoopAnswer),
 		"in chunks": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: ",
 	} {
 		cfg := quickConfig()

@@ -96,6 +96,9 @@ func startPath(t *testing.T, hasLoops bool, servers []*tap, change func(*Config)
 	}
 	p := &comparedPath{testBalancer: startBalancer(t, b), servers: servers}
 	p.until("all servers take clients", func() bool { return b.Ready() && b.fleet.Snapshot().NumAccepting() == len(servers) })
+	if hasLoops {
+		p.syncLoops()
+	}
 	p.conn = p.connection()
 	p.br = bufio.NewReader(p.conn)
 	return p

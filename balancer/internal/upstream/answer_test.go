@@ -147,3 +147,20 @@ func BenchmarkReadAnswer(b *testing.B) {
 		}
 	}
 }
+
+func TestAnswersThatNoLoopRelays(t *testing.T) {
+	t.Parallel()
+	const chunkedHead = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+	for what, answer := range map[string]string{
+		"long head":   "HTTP/1.1 204 No\r\nX: " + strings.Repeat("x", MaxHead) + "\r\n\r\n",
+		"long body":   fmt.Sprintf("%s%x\r\n%s\r\n0\r\n\r\n", chunkedHead, MaxLoopAnswer, strings.Repeat("x", MaxLoopAnswer)),
+		"many digits": chunkedHead + "00000000000000002\r\nok\r\n0\r\n\r\n",
+		"no line end": chunkedHead + "2\r\nok0\r\n\r\n",
+	} {
+		if a, _ := ReadAnswer([]byte(answer)); a.Plain {
+			if _, isWhole := a.End([]byte(answer)); isWhole {
+				t.Errorf("%s: it counts as whole and plain", what)
+			}
+		}
+	}
+}
