@@ -17,18 +17,12 @@ type appRequest struct {
 	counted  loadCount
 }
 
-// maxFastUpload limits the body of an application request on the fast path. A socket's send buffer takes that much, so the
-// server gets all of it even if it responds before it reads.
-const maxFastUpload = 32 << 10
-
 // checkAppHead decides by its head whether the application request in the loop's scratch space can stay on the fast path.
-// Of its body of length bytes, arrived have been read. The loop waits for no more of it than the handler would.
-func (l *fastLoop) checkAppHead(length, arrived int) exitReason {
-	isStreamed := arrived < length && arrived >= maxBufferedBody
+func (l *fastLoop) checkAppHead() exitReason {
 	switch {
 	case l.b.pages != nil, isUnderPath(&l.header, endpoint.APIPath):
 		return exitOther
-	case length > maxFastUpload, isStreamed:
+	case l.header.ContentLength() > maxBufferedBody:
 		return exitLarge
 	}
 	return exitNone

@@ -51,7 +51,7 @@ func TestApplicationRequestsBothWays(t *testing.T) {
 				mustBeAlike(t, loop.exchange(method, request, response), handler.exchange(method, request, response))
 			}
 			relayed, handedOver := loop.fastAnswers(), loop.scrape("lane_exits_total", "reason=answer")
-			if relayed < exchanges/5 || handedOver < exchanges/20 {
+			if relayed < exchanges/10 || handedOver < exchanges/20 {
 				t.Errorf("the loops relayed %d responses and handed %v over, which is too few for a comparison", relayed, handedOver)
 			}
 			mustBeAlike(t, loop.stopAndReport(), handler.stopAndReport())
@@ -181,7 +181,7 @@ func (d exchangeDraw) body(sizes ...int) string {
 
 func (d exchangeDraw) request() (method, request string) {
 	method = oneOf(d.Rand, "GET", "GET", "GET", "GET", "POST", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "HEAD")
-	target := oneOf(d.Rand, "/", "/a/../b?c=%20&token=secret", "/cometdx", "/app;jsessionid=1", "/events/"+strings.Repeat("c", 31), "/halley/v1/x")
+	target := oneOf(d.Rand, "/", "/app.js", "/api/orders/1", "/search?q=", "/a/../b?c=%20&token=secret", "/cometdx", "/app;jsessionid=1", "/events/"+strings.Repeat("c", 31), "/halley/v1/x")
 	affinity, browser := "HALLEY_SERVER="+oneOf(d.Rand, d.cookies...), "BAYEUX_BROWSER="+oneOf(d.Rand, d.cookies...)
 	cookies := oneOf(d.Rand, "", "sid=1.node1", "sid=unknown", browser, "HALLEY_SERVER=gonegone0123456789ABCDEFGH",
 		affinity, affinity, "sid=1.node0; "+affinity, affinity+"; "+browser, affinity+"; BAYEUX_BROWSER=old; "+browser)
@@ -197,7 +197,7 @@ func (d exchangeDraw) request() (method, request string) {
 	if hasBody := (method[0] == 'P') != (d.IntN(10) == 0); !hasBody {
 		return method, request + "\r\n"
 	}
-	body := d.body(0, 10, 10, maxBufferedBody, maxBufferedBody+1, maxFastUpload, maxFastUpload+1)
+	body := d.body(0, 10, 10, 10, 500, 500, maxBufferedBody, maxBufferedBody+1, 40_000)
 	return method, fmt.Sprintf("%sContent-Length: %d\r\n\r\n%s", request, len(body), body)
 }
 
