@@ -90,6 +90,7 @@ func TestRequestOnItsWayToTheHandlerIsAwaitedAndNotIdle(t *testing.T) {
 
 func TestReloadRedirectsNoRequestThatWasSent(t *testing.T) {
 	t.Parallel()
+	plainOnly(t, "nothing is redirected")
 	p := holdPage(t, quickConfig(), rawLogin)
 	cfg := *p.conf()
 	cfg.TLS.RedirectPort = 8443

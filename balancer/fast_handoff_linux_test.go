@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,10 +32,12 @@ func TestHandoffReleasesPriorAttempt(t *testing.T) {
 		p, _ := poolOf(t)
 		w := connOf(t, p)
 		room, _ := g.TryAcquire(permit.Poll)
-		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w}}
+		counted := loadCount{busy: new(atomic.Int64)}
+		counted.add(1)
+		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w, counted: counted}}
 		v.freePriorAttempt()
 		v.freePriorAttempt()
-		if n := g.Conns(); n != 0 || p.NumConns() != 0 {
+		if n := g.Conns() + counted.busy.Load(); n != 0 || p.NumConns() != 0 {
 			t.Errorf("%d use the comet, %d connections", n, p.NumConns())
 		}
 		room, _ = g.TryAcquire(permit.Poll)

@@ -30,7 +30,7 @@ const (
 	QueueFull
 	// QueueTimeout: the request timed out in the comet's queue.
 	QueueTimeout
-	// QueueDown: it went down while the request queued for it.
+	// QueueDown: it went down while the request queued for it, or was dialling it.
 	QueueDown
 	// Unsent: the connection broke, and it is certain that the comet has read no
 	// byte of the request.
