@@ -87,11 +87,11 @@ func (c *Cluster) Run(ctx context.Context) error {
 	u := &updater{
 		inbox: c.inbox, hub: c.hub, logs: c.logs, doubleAfter: c.cfg.DoubleAfter,
 		markSynced: make(chan struct{}, 1), synced: c.synced, flushes: make(chan chan struct{}),
-		table: c.table,
+		table: c.table, losses: make(chan struct{}, 1),
 	}
 	r := &rejoiner{
 		cfg: &c.cfg, bound: g.bound, advertised: addr, view: c.View, lookup: lookupHost, dial: g.join,
-		synced: func() { notify(u.markSynced) }, logs: c.logs,
+		synced: func() { notify(u.markSynced) }, logs: c.logs, losses: u.losses,
 	}
 	var work, keep sync.WaitGroup
 	keepCtx, stopKeeping := context.WithCancel(context.WithoutCancel(ctx))

@@ -232,6 +232,29 @@ func TestASeedThatComesBackAloneIsFound(t *testing.T) {
 	})
 }
 
+// A comet ends the sessions that it is to pass on if the gossip shows no other comet for a few seconds.
+func TestShortSplitHealsBeforeTheRejoinInterval(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
+		join := func(name string, seeds ...string) *node {
+			cfg := testConfig(name, "t1")
+			cfg.Join = seeds
+			cfg.RejoinInterval = time.Hour
+			return start(t, net, cfg)
+		}
+		a := join("a")
+		b := join("b", a.Addr())
+		allSee(a, b)
+		net.put(1, b.Addr())
+		a.awaitState(b, Failed)
+		b.awaitState(a, Failed)
+		time.Sleep(time.Second) // until neither has any news left to gossip
+		net.put(0, b.Addr())
+		allSee(a, b)
+	})
+}
+
 func TestHalvesOfASplitFindEachOther(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

@@ -17,6 +17,7 @@ type updater struct {
 	doubleAfter time.Duration
 	markSynced  chan struct{} // a token: close synced once what was pending is published
 	synced      chan struct{}
+	losses      chan struct{}      // a token: a view has been published in which another node has failed
 	flushes     chan chan struct{} // each channel received is closed once pending events are published
 
 	// Owned by the goroutine of run.
@@ -63,7 +64,7 @@ func (u *updater) flush() {
 
 // applyPending applies what is pending and publishes a view if anything changed.
 func (u *updater) applyPending() {
-	changed := false
+	var changed, hasLostNode bool
 	for member, ev := range u.inbox.takeAll() {
 		n, what, err := u.table.applyEvent(ev, time.Now())
 		if err != nil {
@@ -72,11 +73,15 @@ func (u *updater) applyPending() {
 			continue
 		}
 		changed = changed || what != changeNone
+		hasLostNode = hasLostNode || (what == changeGone && n.State == Failed)
 		u.logChange(n, what)
 	}
 	if changed {
 		u.logs.counters.forgotten.Store(u.table.dropped)
 		u.hub.publishView(u.table.buildView())
+	}
+	if hasLostNode {
+		notify(u.losses)
 	}
 }
 
