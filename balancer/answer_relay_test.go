@@ -86,7 +86,7 @@ func TestStreamingEcho(t *testing.T) {
 				t.Errorf("the comet: %v", err)
 			}
 			runtime.ReadMemStats(&after)
-			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 && !recordsAllocate {
+			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 && !poolsAllocate {
 				t.Errorf("%d MiB were allocated for %d MiB there and back", grew>>20, size>>20)
 			}
 			c.Close()

@@ -143,7 +143,7 @@ func TestBigBodiesStream(t *testing.T) {
 		}
 	}
 	runtime.ReadMemStats(&after)
-	if grew := after.TotalAlloc - before.TotalAlloc; grew > uint64(size/4) && !recordsAllocate {
+	if grew := after.TotalAlloc - before.TotalAlloc; grew > uint64(size/4) && !poolsAllocate {
 		t.Errorf("%d MiB were allocated for %d MiB passed on", grew>>20, 4*size>>20)
 	}
 }

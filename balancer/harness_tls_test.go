@@ -19,9 +19,9 @@ import (
 // everythingOverTLS makes all clients of the suite connect over TLS.
 var everythingOverTLS = os.Getenv("HALLEY_TEST_TLS") == "on"
 
-// recordsAllocate is set if allocations grow with the bytes sent: package tls pools its record buffers,
+// poolsAllocate is set if allocations grow with the bytes sent: TLS records and batches of writes have pooled buffers,
 // and the race detector makes pools drop some.
-var recordsAllocate = everythingOverTLS && testenv.Race
+const poolsAllocate = testenv.Race
 
 // plainOnly marks tests that depend on a direct connection, or on the balancer's view of TLS.
 func plainOnly(t *testing.T, why string) {
