@@ -87,11 +87,11 @@ func (c *Cluster) Run(ctx context.Context) error {
 	u := &updater{
 		inbox: c.inbox, hub: c.hub, logs: c.logs, doubleAfter: c.cfg.DoubleAfter,
 		markSynced: make(chan struct{}, 1), synced: c.synced, flushes: make(chan chan struct{}),
-		table: c.table, losses: make(chan struct{}, 1),
+		table: c.table,
 	}
 	r := &rejoiner{
 		cfg: &c.cfg, bound: g.bound, advertised: addr, view: c.View, lookup: lookupHost, dial: g.join,
-		synced: func() { notify(u.markSynced) }, logs: c.logs, losses: u.losses,
+		synced: func() { notify(u.markSynced) }, logs: c.logs,
 	}
 	var work, keep sync.WaitGroup
 	keepCtx, stopKeeping := context.WithCancel(context.WithoutCancel(ctx))
@@ -102,6 +102,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 		c.local.announceChanges(ctx, c.cfg.LoadInterval, func() { g.broadcastMeta(0) })
 	})
 	work.Go(func() { r.run(ctx) })
+	redials := &redialler{view: c.View, dial: g.join, counters: c.logs.counters}
+	keep.Go(func() { redials.run(ctx, c.Watch(ctx)) }) // The goodbye does not wait for a member that is frozen.
 	giveUp := time.AfterFunc(c.cfg.SyncedTimeout, func() { notify(u.markSynced) })
 
 	<-ctx.Done()

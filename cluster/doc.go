@@ -42,6 +42,7 @@
 //	updater    owns the table; turns gossip events into views, closes Synced
 //	announcer  sends this node's state, standing and load to the others
 //	rejoiner   dials the join list and lost members, up to 16 at once
+//	redialler  dials members that have just failed, with a goroutine for each of up to 16
 //	acceptor   passes accepted streams to memberlist, counted and tracked
 //	memberlist its own: listeners, probe, gossip, push/pull, one per stream
 //

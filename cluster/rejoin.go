@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
 	// maxTargets limits how many join list addresses, and how many lost members, are dialled in one
 	// round. They are chosen at random, so each gets a turn.
 	maxTargets = 16
-	// firstRetry is the pause of a node that knows nobody or has just lost a member, doubled up to
+	// firstRetry is the pause of a node that knows nobody, doubled up to
 	// Config.RejoinInterval.
 	firstRetry = 100 * time.Millisecond
 )
@@ -37,7 +39,6 @@ type rejoiner struct {
 	dial       func(addr string) error
 	synced     func() // called after each round that found somebody, or found nobody to look for
 	logs       *gossipLog
-	losses     <-chan struct{} // gets a token when a member has failed
 
 	// Owned by the goroutine of run.
 	reached    []string             // dialled with success in the round before
@@ -47,21 +48,17 @@ type rejoiner struct {
 	onlySelf   bool                 // in the round before, the join list led to no other node, and none was known
 }
 
-// run dials until ctx ends. It hurries after a loss, because most are short pauses, and moves of sessions wait only seconds for them.
+// run dials until ctx ends.
 func (r *rejoiner) run(ctx context.Context) {
 	r.nonMembers = make(map[string]time.Time)
 	for pause := firstRetry; ; {
-		if r.dialMissing(ctx) && len(r.lastLost) == 0 {
+		if r.dialMissing(ctx) {
 			pause = r.cfg.RejoinInterval
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause/2+rand.N(pause)) {
 			return
-		case <-r.losses:
-			pause = firstRetry
-		case <-time.After(pause/2 + rand.N(pause)):
-			pause = min(2*pause, r.cfg.RejoinInterval)
 		}
+		pause = min(2*pause, r.cfg.RejoinInterval)
 	}
 }
 

@@ -17,7 +17,6 @@ type updater struct {
 	doubleAfter time.Duration
 	markSynced  chan struct{} // a token: close synced once what was pending is published
 	synced      chan struct{}
-	losses      chan struct{}      // a token: a view has been published in which another node has failed
 	flushes     chan chan struct{} // each channel received is closed once pending events are published
 
 	// Owned by the goroutine of run.
@@ -64,7 +63,7 @@ func (u *updater) flush() {
 
 // applyPending applies what is pending and publishes a view if anything changed.
 func (u *updater) applyPending() {
-	var changed, hasLostNode bool
+	changed := false
 	for member, ev := range u.inbox.takeAll() {
 		n, what, err := u.table.applyEvent(ev, time.Now())
 		if err != nil {
@@ -73,15 +72,11 @@ func (u *updater) applyPending() {
 			continue
 		}
 		changed = changed || what != changeNone
-		hasLostNode = hasLostNode || (what == changeGone && n.State == Failed)
 		u.logChange(n, what)
 	}
 	if changed {
 		u.logs.counters.forgotten.Store(u.table.dropped)
 		u.hub.publishView(u.table.buildView())
-	}
-	if hasLostNode {
-		notify(u.losses)
 	}
 }
 
