@@ -141,6 +141,24 @@ func TestBatchWritesNothingAfterAFailure(t *testing.T) {
 	}
 }
 
+// The error has fasthttp close the connection, whose client would take the next response for the rest of this one.
+func TestFailedLastWriteFailsTheResponse(t *testing.T) {
+	t.Parallel()
+	pool, _ := poolOf(t)
+	c := newClientConn(&writeLog{err: io.ErrShortWrite}, nil)
+	isClean := true
+	body := &answerBody{
+		client: c, w: connOf(t, pool), framing: fasthttp.AcquireResponse(), batch: c.beginBatch(time.Second), ended: true,
+		finish: func(clean bool) { isClean = clean },
+	}
+	defer body.w.Close()
+	body.w.BeginStream(body.awaitServer)
+	io.WriteString(c, "the last chunk")
+	if err := body.Close(); !errors.Is(err, io.ErrShortWrite) || isClean {
+		t.Errorf("got %v, and a clean end: %v, want the write's error", err, isClean)
+	}
+}
+
 func TestChunksAreBatchedExceptBehindAProgramsHandler(t *testing.T) {
 	t.Parallel()
 	for _, own := range []bool{false, true} {

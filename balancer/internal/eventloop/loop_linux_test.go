@@ -456,6 +456,28 @@ func testPostsAtItsEnd(t *testing.T, adopted adopter) {
 	}
 }
 
+func TestLoopClosesWhatItAdoptsAtItsEnd(t *testing.T) {
+	t.Parallel()
+	l, stop := startLoop(t)
+	client, server := testenv.TCPPair(t)
+	var isTold bool
+	adoptLate := func() {
+		if err := l.Adopt(new(Socket), server, handlerFunc(func(_ *Socket, e Events) { isTold = e&Ended != 0 })); err != nil {
+			t.Errorf("Adopt: %v", err)
+		}
+	}
+	adopted(t, l, handlerFunc(func(_ *Socket, e Events) {
+		if e&Ended != 0 {
+			l.Post(adoptLate)
+		}
+	}))
+	stop()
+	client.SetDeadline(time.Now().Add(20 * time.Second))
+	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, io.EOF) || !isTold {
+		t.Errorf("the peer reads %v, and the handler was told: %v, want an end for both", err, isTold)
+	}
+}
+
 // Dialled sockets have the same options as those of package net, and Abort sends a reset.
 func TestLoopDialsAsNet(t *testing.T) {
 	l, _ := startLoop(t)
