@@ -42,9 +42,7 @@ func (b *Balancer) protectLogin(rq *request, from *fleet.Comet) {
 // protectLogin is the same for a whole response on the fast path, whose body has that many bytes.
 func (c *fastConn) protectLogin(response []byte, bodyLen int) []byte {
 	l := c.loop
-	if _, exit := l.parseRequest(&l.rq, c.peer, c.tls, c.request); exit != exitNone {
-		return response // the settings have changed since the request was sent
-	}
+	l.parseRequest(&l.rq, c.conf, c.peer, c.tls, c.request) // It has passed with the same settings.
 	l.rq.readAffinityAndRoute(&l.header)
 	if !l.b.mustProtectLogin(&l.rq, c.comet) {
 		return response

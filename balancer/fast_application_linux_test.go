@@ -99,6 +99,37 @@ func TestReloadRedirectsNoRequestThatWasSent(t *testing.T) {
 	p.mustGet(http.StatusOK)
 }
 
+func TestReloadRefusesNoRequestThatWasSent(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	release := make(chan struct{})
+	defer close(release)
+	server := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+		<-release
+		w.Write(make([]byte, 2*upstream.MaxLoopAnswer))
+	})
+	b := startWithComets(t, quickConfig(), server)
+	conn := b.connection()
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	io.WriteString(conn, rawRequest(publishBody("1", "x")))
+	b.untilFast("the server has the request", func(c *fastConn) bool { return c.state == clientForwarded && server.requests() == 1 })
+	cfg := *b.conf()
+	cfg.Limits.MaxBody = 1
+	if _, _, err := b.Reload(cfg); err != nil {
+		t.Fatal(err)
+	}
+	b.untilFast("the loop can still read its message", func(c *fastConn) bool { return len(c.parsed().messages) == 1 })
+	release <- struct{}{}
+
+	responses := bufio.NewReader(conn)
+	sent, _ := httpAnswer(t, responses)
+	io.WriteString(conn, rawRequest(publishBody("1", "x")))
+	next, _ := httpAnswer(t, responses)
+	if sent.StatusCode != http.StatusOK || next.StatusCode != http.StatusRequestEntityTooLarge {
+		t.Errorf("got %s and then %s, want the new limit for the second request only", sent.Status, next.Status)
+	}
+}
+
 func TestLoopMakesRoomForTheHandler(t *testing.T) {
 	t.Parallel()
 	cfg := quickConfig()

@@ -56,7 +56,7 @@ func TestFastPathParses(t *testing.T) {
 		var why exitReason
 		b.inLoop(func(l *fastLoop) {
 			var rq request
-			_, why = l.parseRequest(&rq, clientIP(1), nil, []byte(c.request))
+			_, why = l.parseRequest(&rq, l.b.snapshot(), clientIP(1), nil, []byte(c.request))
 		})
 		if why != c.why {
 			t.Errorf("%s: %q, want %q", c.what, why, c.why)

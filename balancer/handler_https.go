@@ -10,11 +10,10 @@ import (
 )
 
 // redirectToHTTPS redirects a plain HTTP request to https, if so configured, and reports whether it answered the
-// request. Requests that a trusted proxy received over https are not redirected. Nor is one that an event loop has sent
-// before a reload, because its client would repeat it.
+// request. Requests that a trusted proxy received over https are not redirected.
 func (b *Balancer) redirectToHTTPS(ctx *fasthttp.RequestCtx) bool {
-	conf := b.snapshot()
-	if !conf.mayRedirect(ctx.IsTLS()) || hasPriorAttempt(ctx.Conn()) {
+	conf := b.settingsFor(ctx.Conn())
+	if !conf.mayRedirect(ctx.IsTLS()) {
 		return false
 	}
 	h := &ctx.Request.Header
