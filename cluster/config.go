@@ -102,7 +102,7 @@ type Config struct {
 
 	// RejoinInterval is how often the nodes in Join and the lost members are dialled, give or take 50 % at random. The
 	// dialling never stops. A node that knows no other starts with 100ms, and doubles the pause up to this value. A member
-	// that has just failed is also dialled about every 200ms, for 4s. Default 3s.
+	// that has just failed is also dialled for 4s, with pauses of about 200ms. Default 3s.
 	RejoinInterval time.Duration
 
 	// SyncedTimeout limits the wait for Synced if nobody in Join answers, since the first node of
