@@ -125,8 +125,8 @@ func TestReloadRefusesNoRequestThatWasSent(t *testing.T) {
 	sent, _ := httpAnswer(t, responses)
 	io.WriteString(conn, rawRequest(publishBody("1", "x")))
 	next, _ := httpAnswer(t, responses)
-	if sent.StatusCode != http.StatusOK || next.StatusCode != http.StatusRequestEntityTooLarge {
-		t.Errorf("got %s and then %s, want the new limit for the second request only", sent.Status, next.Status)
+	if sent.StatusCode != http.StatusOK || next.StatusCode != http.StatusRequestEntityTooLarge || !next.Close {
+		t.Errorf("got %s and then %s, want the new limit for the second request only, and the end of its connection", sent.Status, next.Status)
 	}
 }
 

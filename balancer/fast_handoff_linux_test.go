@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -205,4 +206,21 @@ func TestFleetChangeBeforeTheWait(t *testing.T) {
 			t.Errorf("%s: it waits on", what)
 		}
 	}
+}
+
+func TestParkedRequestIsLoggedIfItsClientLeaves(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	cfg := quickConfig()
+	cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
+	cfg.Limits.Hold = time.Minute
+	b, _ := startWithoutComet(t, cfg)
+	conn := b.connection()
+	io.WriteString(conn, rawRequest(`[{"channel":"/meta/handshake","version":"1.0"}]`))
+	b.untilFast("it waits", func(c *fastConn) bool { return c.state == clientParked })
+	conn.Close()
+	b.until("the access log has the request", func() bool {
+		log, _ := os.ReadFile(cfg.AccessLog)
+		return strings.Contains(string(log), "/cometd")
+	})
 }
