@@ -180,6 +180,12 @@ export class Positions {
         this.saveSoon();
     }
 
+    /** Takes the mark in the reply to a subscribe that another has followed. @param {string} name @param {Mark} mark */
+    takeEarlierReply(name, mark) {
+        this.subscriptions.get(name)?.takeEarlierReply(mark);
+        this.saveSoon();
+    }
+
     /**
      * Takes a message, or the reply to a connect, and says whom it is for.
      * - all: it is not durable.

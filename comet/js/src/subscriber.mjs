@@ -151,7 +151,7 @@ export class Subscriber {
         if (!request || request.id !== reply.id) {
             const mark = marksOf(reply).get(name);
             if (reply.successful && mark) {
-                this.positions.subscriptions.get(name)?.takeEarlierReply(mark);
+                this.positions.takeEarlierReply(name, mark);
             }
             return !!reply.successful || !this.hasCallbacks(name);
         }

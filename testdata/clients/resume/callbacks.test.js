@@ -6,7 +6,7 @@
 const assert = require('node:assert/strict');
 const {settle} = require('./clock.js');
 const {covers, start} = require('./model.js');
-const {EXT, all, cometds, each, newStorage} = require('./page.js');
+const {EXT, all, cometds, connected, each, mark, newStorage} = require('./page.js');
 
 each(all, 'a subscribe that fails for a while is repeated', async (project) => {
     for (const [refusal, seconds, gaps] of /** @type {const} */ ([
@@ -27,6 +27,23 @@ each(all, 'a subscribe that fails for a while is repeated', async (project) => {
         await comet.run(30);
         assert.deepEqual([a.got, page.got, a.replies], [[11], gaps, project === 'faye' ? [true] : [true, true]]);
     }
+});
+
+each(['faye'], 'a gap in the reply to an earlier subscribe is not told again on the next page', async (project) => {
+    const storage = newStorage();
+    const first = await connected(project, {storage});
+    await first.follow('/a', 10);
+    await settle();
+    const second = await connected(project, {storage});
+    second.unsubscribe(second.subscribe('/a'));
+    second.subscribe('/a');
+    await settle();
+    await second.answer('subscribe', {ext: mark('/a', 20, {gap: 'expired', after: 10, serial: 1})});
+    await settle();
+    assert.deepEqual(second.got, ['/a expired']);
+    const third = await connected(project, {storage});
+    third.subscribe('/a');
+    assert.deepEqual(await third.answer('subscribe'), {'/a': {position: 20}});
 });
 
 each(all, 'a refusal is told, and not repeated', async (project) => {
