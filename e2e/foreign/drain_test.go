@@ -53,7 +53,7 @@ func (c *chatter) check(t *testing.T) (refused, dropped, missed int) {
 	taken := delivery.Series{By: sent.By}
 	for _, n := range sent.Confirmed[:len(sent.Confirmed)-1] { // The last one has come, but its reply may still be on its way.
 		switch e, isTold := c.Outcome(fmt.Sprint(n)); {
-		case !isTold:
+		case !isTold, c.hasExpiredInPool(n):
 			dropped++
 		case e.OK:
 			taken.Confirmed = append(taken.Confirmed, n)
@@ -79,6 +79,17 @@ func (c *chatter) check(t *testing.T) (refused, dropped, missed int) {
 		t.Error(v.Err())
 	}
 	return refused, dropped, len(v.Missed)
+}
+
+// hasExpiredInPool reports whether Jetty's client gave a publish to a pooled connection just as its own idle timeout of 30 s closed that.
+// Unlike a publish that hangs, such a one fails at once.
+func (c *chatter) hasExpiredInPool(n int) bool {
+	outcome, _ := c.Outcome(fmt.Sprint(n))
+	if !strings.Contains(outcome.Error, "Idle timeout expired") {
+		return false
+	}
+	before, _ := c.Outcome(fmt.Sprint(n - 1))
+	return before.OK && outcome.At-before.At < time.Second.Milliseconds()
 }
 
 // moved reports whether the client was between two servers when a publish was acknowledged, at a time in milliseconds. A move
