@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"context"
+	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -31,7 +32,7 @@ func Run(t *testing.T, test func(*testing.T)) {
 		test(t)
 		return
 	}
-	startEndlessGoroutines()
+	initLibraries()
 	if Race {
 		defer useOneProcessor()()
 	}
@@ -50,13 +51,15 @@ func Run(t *testing.T, test func(*testing.T)) {
 // fasthttpLinger is more than the time for which goroutines of fasthttp sleep after their server or client has stopped.
 const fasthttpLinger = time.Minute
 
-// startEndlessGoroutines starts the goroutines that libraries start at their first use and never end, because that must
-// not happen in virtual time. One updates fasthttp's Date header, and others deliver signals.
-var startEndlessGoroutines = sync.OnceFunc(func() {
+// initLibraries has libraries make what they keep from their first use on, because that must not happen in virtual time: the
+// goroutine that updates fasthttp's Date header, those that deliver signals, and the channels that guard the resolver's settings.
+var initLibraries = sync.OnceFunc(func() {
 	new(fasthttp.ResponseHeader).Header()
 	unused := make(chan os.Signal, 1)
 	signal.Notify(unused, os.Interrupt)
 	signal.Stop(unused)
+	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
+	_, _ = offline.LookupAddr(context.Background(), "127.0.0.1")
 })
 
 // simulation is the surroundings of a test in virtual time.
