@@ -255,6 +255,30 @@ func TestShortSplitHealsBeforeTheRejoinInterval(t *testing.T) {
 	})
 }
 
+// A balancer that has not heard that a comet is leaving sends its sessions back there.
+func TestStateReachesANodeThatHasMissedItsAnnouncement(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
+		join := func(name string, seeds ...string) *node {
+			cfg := testConfig(name, "t1")
+			cfg.Join = seeds
+			cfg.LoadInterval = 2 * time.Second
+			cfg.ProbeInterval = time.Hour // so that nothing else repairs the loss
+			cfg.SyncInterval = 1000 * time.Hour
+			return start(t, net, cfg)
+		}
+		a := join("a")
+		b := join("b", a.Addr())
+		allSee(a, b)
+		net.put(1, b.Addr())
+		a.SetState(Leaving)
+		time.Sleep(time.Second)
+		net.put(0, b.Addr())
+		b.awaitState(a, Leaving)
+	})
+}
+
 func TestHalvesOfASplitFindEachOther(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

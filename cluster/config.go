@@ -109,7 +109,8 @@ type Config struct {
 	// a cluster must be able to start alone. Default 2s.
 	SyncedTimeout time.Duration
 
-	// LoadInterval is the minimum time between two announcements of the node's load. Default 1s.
+	// LoadInterval is the minimum time between two announcements of the node's load. A change of its state is announced
+	// at once, and again after this time. Default 1s.
 	LoadInterval time.Duration
 
 	// LeaveTimeout limits how long the node takes to say goodbye at the end of Run. Default 2s.

@@ -83,8 +83,12 @@ func (l *localNode) pendingChanges() (state, load bool) {
 
 // announceChanges publishes changes until ctx ends: state changes at once, load changes at most once per interval. publish
 // must call takeMeta and queue the result for the gossip.
+//
+// A state is published again after the interval. Gossip chooses its receivers at random, so it misses one now and then even
+// if no packet is lost, and the next exchange of the full state may come too late for a stop.
 func (l *localNode) announceChanges(ctx context.Context, interval time.Duration, publish func()) {
-	var next <-chan time.Time // set while a load waits
+	var next <-chan time.Time // set while a load or a repetition waits
+	var needsRepetition bool
 	var last time.Time
 	for {
 		select {
@@ -95,7 +99,7 @@ func (l *localNode) announceChanges(ctx context.Context, interval time.Duration,
 			next = nil
 		}
 		state, load := l.pendingChanges()
-		if !state && !load {
+		if !state && !load && !needsRepetition {
 			continue
 		}
 		if wait := interval - time.Since(last); !state && wait > 0 {
@@ -106,5 +110,9 @@ func (l *localNode) announceChanges(ctx context.Context, interval time.Duration,
 		}
 		publish()
 		last = time.Now()
+		needsRepetition = state
+		if needsRepetition {
+			next = time.After(interval)
+		}
 	}
 }

@@ -51,6 +51,7 @@ func TestAnnounce(t *testing.T) {
 			{time.Second, status{Up, 20}},
 			{2 * time.Second, status{Up, 40}},
 			{2100 * time.Millisecond, status{Leaving, 40}},
+			{3100 * time.Millisecond, status{Leaving, 40}},
 		}
 		if len(all) != len(want) {
 			t.Fatalf("told %v\nwant %v", all, want)

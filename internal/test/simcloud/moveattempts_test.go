@@ -78,6 +78,31 @@ func TestSessionContinuesThroughTroubleAtEachStep(t *testing.T) {
 	}
 }
 
+func TestSessionMovesIfItsBalancerMissesTheNewsOfAStop(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		const rarely = 1000 * time.Hour // so that neither a suspicion nor a full exchange brings the news
+		c.AddComets(2, func(cfg *simcloud.CometConfig) {
+			cfg.Gossip.ProbeInterval = rarely
+			cfg.Gossip.SyncInterval = rarely
+		})
+		front := c.AddBalancer(func(cfg *simcloud.BalancerConfig) {
+			cfg.Gossip.ProbeInterval = rarely
+			cfg.Gossip.SyncInterval = rarely
+		})
+		s := &moveScene{Cloud: c, firstSessions: map[*simcloud.Client]string{}}
+		client := s.addClient(clientKinds[1]) // Its next WebSocket goes where the balancer thinks that its session is.
+		s.settleUsers()
+		time.Sleep(5 * time.Second)
+		gossip := front.Port(simcloud.GossipPort)
+		gossip.Swallow()
+		time.AfterFunc(500*time.Millisecond, gossip.Heal)
+		client.Comet().Stop()
+		time.Sleep(time.Second)
+		s.expectContinued(client)
+	})
+}
+
 // sitOutOutage waits for longestOutage. It slows the feeds down, to save CPU time.
 func (m *disturbedMove) sitOutOutage() {
 	m.pause.Store(int64(scheduleFeedPause))
