@@ -35,6 +35,8 @@ type events struct {
 	mu  sync.Mutex
 	all []Event  // guarded by mu
 	bad []string // guarded by mu: lines that are none
+	// outcomes has the first event "published" with each reference. It is guarded by mu.
+	outcomes map[string]Event
 }
 
 // strict fails the test, at its end, when the process has printed anything else
@@ -60,6 +62,19 @@ func (e *events) line(text string) {
 		return
 	}
 	e.all = append(e.all, v)
+	if _, isKnown := e.outcomes[v.Ref]; v.Event == "published" && !isKnown {
+		if e.outcomes == nil {
+			e.outcomes = map[string]Event{}
+		}
+		e.outcomes[v.Ref] = v
+	}
+}
+
+func (e *events) outcomeOf(ref string) (outcome Event, known bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	outcome, known = e.outcomes[ref]
+	return outcome, known
 }
 
 // All returns the events so far.
