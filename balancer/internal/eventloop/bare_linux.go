@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/halleycomet/halley/internal/net/rawio"
 )
 
 // BareConn is a TCP connection that is on its way to a loop, or has left one for a moment. Giving a socket to Go's poller and taking it back costs about
@@ -98,7 +100,7 @@ func netError(op string, err error) error {
 }
 
 func (c *BareConn) Read(p []byte) (int, error) {
-	n, file, err := c.try(&c.readDeadline, func(fd int) (int, syscall.Errno) { return rawRead(fd, p) })
+	n, file, err := c.try(&c.readDeadline, func(fd int) (int, syscall.Errno) { return rawio.Read(fd, p) })
 	switch {
 	case file != nil:
 		n, err = file.Read(p)
@@ -112,7 +114,7 @@ func (c *BareConn) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		var n int
 		var file *os.File
-		n, file, err = c.try(&c.writeDeadline, func(fd int) (int, syscall.Errno) { return rawSend(fd, p[written:]) })
+		n, file, err = c.try(&c.writeDeadline, func(fd int) (int, syscall.Errno) { return rawio.Write(fd, p[written:]) })
 		if file != nil {
 			n, err = file.Write(p[written:])
 		}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/halleycomet/halley/internal/net/rawio"
 )
 
 // Socket is a TCP socket in a [Loop]. Embed it by value in the struct that uses it, and do not move or
@@ -166,7 +168,7 @@ func (s *Socket) Read(p []byte) (int, error) {
 }
 
 func (s *Socket) readTCP(p []byte) (int, error) {
-	n, errno := rawRead(s.fd, p)
+	n, errno := rawio.Read(s.fd, p)
 	switch {
 	case errno == syscall.EAGAIN:
 		return 0, ErrAgain
@@ -195,7 +197,7 @@ func (s *Socket) Write(p []byte) (int, error) {
 func (s *Socket) writeTCP(p []byte) (int, error) {
 	written := 0
 	for written < len(p) {
-		n, errno := rawSend(s.fd, p[written:])
+		n, errno := rawio.Write(s.fd, p[written:])
 		switch {
 		case errno == syscall.EAGAIN:
 			return written, ErrAgain

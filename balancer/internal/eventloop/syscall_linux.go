@@ -14,21 +14,11 @@ import (
 // Non-blocking socket calls use RawSyscall. Otherwise the scheduler would prepare for a blocking call,
 // which accounts for a twentieth of each call's cost. It would also wake the runtime's monitor thread.
 
-// nothing is where an empty slice points.
-var nothing byte
-
-func bufferPointer(p []byte) unsafe.Pointer {
-	if len(p) == 0 {
-		return unsafe.Pointer(&nothing)
-	}
-	return unsafe.Pointer(&p[0])
-}
-
 // rawPeek returns EAGAIN if there is nothing to read.
 func rawPeek(fd int) syscall.Errno {
 	var one [1]byte
 	for {
-		_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(bufferPointer(one[:])), 1,
+		_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&one)), 1,
 			syscall.MSG_PEEK|syscall.MSG_DONTWAIT, 0, 0)
 		if errno != syscall.EINTR {
 			return errno
@@ -40,7 +30,7 @@ func rawPeek(fd int) syscall.Errno {
 func rawWake(fd int) {
 	one := [8]byte{1}
 	// The write fails only after 2^64 calls without a read.
-	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(bufferPointer(one[:])), uintptr(len(one)))
+	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&one)), uintptr(len(one)))
 }
 
 // pollReadyEvents fetches the ready events without blocking.

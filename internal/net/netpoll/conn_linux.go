@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/halleycomet/halley/internal/net/rawio"
 )
 
 // Conn is a connection that can wait in a Poller. Its methods may be called from any
@@ -211,8 +213,8 @@ var sysOps = sync.Pool{New: func() any {
 			o.err = unix.EpollCtl(o.epoll, unix.EPOLL_CTL_ADD, int(fd), &o.event)
 		}
 	}
-	o.read = func(fd uintptr) { o.transfer(unix.Read, fd) }
-	o.write = func(fd uintptr) { o.transfer(unix.Write, fd) }
+	o.read = func(fd uintptr) { o.transfer(rawio.Read, fd) }
+	o.write = func(fd uintptr) { o.transfer(rawio.Write, fd) }
 	o.peek = func(fd uintptr) {
 		for {
 			o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
@@ -233,13 +235,13 @@ var sysOps = sync.Pool{New: func() any {
 	return o
 }}
 
-func (o *sysOp) transfer(call func(fd int, p []byte) (int, error), fd uintptr) {
-	for {
-		o.n, o.err = call(int(fd), o.buf)
-		if !errors.Is(o.err, syscall.EINTR) {
-			return
-		}
+func (o *sysOp) transfer(call func(fd int, p []byte) (int, syscall.Errno), fd uintptr) {
+	n, errno := call(int(fd), o.buf)
+	if errno != 0 {
+		o.err = errno
+		return
 	}
+	o.n = n
 }
 
 func (o *sysOp) release() {

@@ -1,6 +1,6 @@
 //go:build linux && race
 
-package eventloop
+package rawio
 
 import (
 	"errors"
@@ -10,9 +10,11 @@ import (
 // The race detector treats a write to a connection as happening before another goroutine's read from
 // it, but only if both go through syscall.Write and syscall.Read.
 
-func rawRead(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Read, fd, p) }
+// Read reads what has arrived. It returns 0 at the end of the stream.
+func Read(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Read, fd, p) }
 
-func rawSend(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Write, fd, p) }
+// Write writes as much as fits.
+func Write(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Write, fd, p) }
 
 func retryOnEINTR(call func(int, []byte) (int, error), fd int, p []byte) (int, syscall.Errno) {
 	for {
