@@ -263,7 +263,7 @@ func TestStateReachesANodeThatHasMissedItsAnnouncement(t *testing.T) {
 		join := func(name string, seeds ...string) *node {
 			cfg := testConfig(name, "t1")
 			cfg.Join = seeds
-			cfg.LoadInterval = 2 * time.Second
+			cfg.LoadInterval = time.Hour
 			cfg.ProbeInterval = time.Hour // so that nothing else repairs the loss
 			cfg.SyncInterval = 1000 * time.Hour
 			return start(t, net, cfg)
@@ -273,7 +273,7 @@ func TestStateReachesANodeThatHasMissedItsAnnouncement(t *testing.T) {
 		allSee(a, b)
 		net.put(1, b.Addr())
 		a.SetState(Leaving)
-		time.Sleep(time.Second)
+		time.Sleep(950 * time.Millisecond)
 		net.put(0, b.Addr())
 		b.awaitState(a, Leaving)
 	})

@@ -110,7 +110,7 @@ type Config struct {
 	SyncedTimeout time.Duration
 
 	// LoadInterval is the minimum time between two announcements of the node's load. A change of its state is announced
-	// at once, and again after this time. Default 1s.
+	// at once, and again after a second. Default 1s.
 	LoadInterval time.Duration
 
 	// LeaveTimeout limits how long the node takes to say goodbye at the end of Run. Default 2s.

@@ -32,6 +32,7 @@ type localNode struct {
 	store          StoreState   // guarded by mu
 	receiver       func([]byte) // guarded by mu; may be nil
 	detailsChanged bool         // guarded by mu; links, store or receiver, since the last announcement
+	hasNewState    bool         // guarded by mu; takeMeta has taken a change of state since the last takeNewState
 }
 
 func newLocalNode(n Node) *localNode {
@@ -65,7 +66,9 @@ func (l *localNode) setStore(s StoreState) {
 // takeMeta returns the encoded metadata for the gossip, and marks it as announced.
 func (l *localNode) takeMeta() []byte {
 	l.mu.Lock()
-	l.announced, l.detailsChanged = l.current, false
+	l.hasNewState = l.hasNewState || l.isStatePendingLocked()
+	l.announced = l.current
+	l.detailsChanged = false
 	n := l.node
 	n.Receives = l.receiver != nil
 	n.State, n.Load, n.Store = l.current.state, l.current.load, l.store
@@ -78,41 +81,53 @@ func (l *localNode) takeMeta() []byte {
 func (l *localNode) pendingChanges() (state, load bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current.state != l.announced.state || l.detailsChanged, l.current.load != l.announced.load
+	return l.isStatePendingLocked(), l.current.load != l.announced.load
 }
 
-// announceChanges publishes changes until ctx ends: state changes at once, load changes at most once per interval. publish
-// must call takeMeta and queue the result for the gossip.
-//
-// A state is published again after the interval. Gossip chooses its receivers at random, so it misses one now and then even
-// if no packet is lost, and the next exchange of the full state may come too late for a stop.
+func (l *localNode) isStatePendingLocked() bool {
+	return l.current.state != l.announced.state || l.detailsChanged
+}
+
+// takeNewState reports whether the gossip has been given a change of state since the last call.
+func (l *localNode) takeNewState() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isNew := l.hasNewState
+	l.hasNewState = false
+	return isNew
+}
+
+// repeatAfter is when a change of state is announced again. Gossip chooses its receivers at random, so it misses one now and then
+// even if no packet is lost, and the next exchange of the full state may come too late for a stop.
+const repeatAfter = time.Second
+
+// announceChanges publishes changes until ctx ends: state changes at once and after repeatAfter, load changes at most once per
+// interval. publish must call takeMeta and queue the result for the gossip.
 func (l *localNode) announceChanges(ctx context.Context, interval time.Duration, publish func()) {
-	var next <-chan time.Time // set while a load or a repetition waits
-	var needsRepetition bool
+	var loadDue, repetitionDue <-chan time.Time
 	var last time.Time
 	for {
+		isRepetition := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-l.changed:
-		case <-next:
-			next = nil
+		case <-loadDue:
+			loadDue = nil
+		case <-repetitionDue:
+			isRepetition = true
 		}
 		state, load := l.pendingChanges()
-		if !state && !load && !needsRepetition {
-			continue
-		}
-		if wait := interval - time.Since(last); !state && wait > 0 {
-			if next == nil {
-				next = time.After(wait)
+		wait := interval - time.Since(last)
+		switch {
+		case state, isRepetition, load && wait <= 0:
+			publish()
+			last = time.Now()
+			if l.takeNewState() {
+				repetitionDue = time.After(repeatAfter)
 			}
-			continue
-		}
-		publish()
-		last = time.Now()
-		needsRepetition = state
-		if needsRepetition {
-			next = time.After(interval)
+		case load && loadDue == nil:
+			loadDue = time.After(wait)
 		}
 	}
 }

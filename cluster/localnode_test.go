@@ -37,7 +37,7 @@ func TestAnnounce(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		s.updateStatus(func(s *status) { s.state = Leaving })
-		synctest.Wait()
+		time.Sleep(1500 * time.Millisecond)
 		load(40) // no change
 		load(41)
 		synctest.Wait()
@@ -62,6 +62,25 @@ func TestAnnounce(t *testing.T) {
 			if got.at != w.at || got.state != w.state || got.load < w.load || got.load > w.load+1 {
 				t.Errorf("told %v, want %v", got, w)
 			}
+		}
+	})
+}
+
+func TestStateThatLeavesWithALoadIsRepeated(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		local := newLocalNode(tableNode("a", "1", 1))
+		local.updateStatus(func(s *status) { s.load = 1 })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		announcements := 0
+		local.announceChanges(ctx, time.Second, func() {
+			local.updateStatus(func(s *status) { s.state = Leaving })
+			local.takeMeta()
+			announcements++
+		})
+		if announcements != 2 {
+			t.Errorf("the state was announced %d times, want twice", announcements)
 		}
 	})
 }
