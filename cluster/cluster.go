@@ -101,9 +101,10 @@ func (c *Cluster) Run(ctx context.Context) error {
 	work.Go(func() {
 		c.local.announceChanges(ctx, c.cfg.LoadInterval, func() { g.broadcastMeta(0) })
 	})
-	work.Go(func() { r.run(ctx) })
+	// The goodbye does not wait for these two, whose exchange with a frozen member ends only with the gossip.
+	keep.Go(func() { r.run(ctx) })
 	redials := &redialler{view: c.View, dial: g.join, counters: c.logs.counters}
-	keep.Go(func() { redials.run(ctx, c.Watch(ctx)) }) // The goodbye does not wait for a member that is frozen.
+	keep.Go(func() { redials.run(ctx, c.Watch(ctx)) })
 	giveUp := time.AfterFunc(c.cfg.SyncedTimeout, func() { notify(u.markSynced) })
 
 	<-ctx.Done()
@@ -119,8 +120,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return err
 }
 
-// inboundWaitDivisor limits the wait for open inbound streams to LeaveTimeout/inboundWaitDivisor.
-const inboundWaitDivisor = 4
+// streamWaitDivisor limits the wait for open streams to LeaveTimeout/streamWaitDivisor.
+const streamWaitDivisor = 4
 
 // leaveGracefully leaves the cluster. It announces Leaving first, so that other nodes see a departure rather
 // than a failure.
@@ -132,7 +133,7 @@ func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 	// may have heard that it is up, and is unknown here until the exchange ends. Wait for that, or the
 	// node would get no goodbye.
 	g.broadcastMeta(0)
-	g.transport.waitForInbound(c.cfg.LeaveTimeout / inboundWaitDivisor)
+	g.transport.waitForOpenStreams(c.cfg.LeaveTimeout / streamWaitDivisor)
 	u.inbox.put(event{member: c.local.node.memberName(), goodbye: true}) // Its own view must not show a failure either.
 	c.sayGoodbye(g, u)
 	// Announce again and wait, because the leave message replaces any update not yet sent.

@@ -46,12 +46,12 @@ func (r *redialler) run(ctx context.Context, views <-chan *View) {
 }
 
 func (r *redialler) redial(ctx context.Context, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, redialTime)
+	period, cancel := context.WithTimeout(ctx, redialTime)
 	defer cancel()
-	for sleep.For(ctx, redialPause/2+rand.N(redialPause)) && isLost(r.view(), addr) {
+	for sleep.For(period, redialPause/2+rand.N(redialPause)) && isLost(r.view(), addr) {
 		if r.dial(addr) == nil {
 			r.counters.joins.Add(1)
-		} else {
+		} else if ctx.Err() == nil {
 			r.counters.joinFailures.Add(1)
 		}
 	}

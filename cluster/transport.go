@@ -3,8 +3,10 @@ package cluster
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -184,15 +186,10 @@ func (t *transport) Shutdown() error {
 	return err
 }
 
-// waitForInbound waits up to limit for memberlist to close the accepted streams that are open now.
-func (t *transport) waitForInbound(limit time.Duration) {
+// waitForOpenStreams waits up to limit for memberlist to close the streams that are open now.
+func (t *transport) waitForOpenStreams(limit time.Duration) {
 	t.mu.Lock()
-	var open []*trackedConn
-	for conn := range t.conns {
-		if conn.inbound {
-			open = append(open, conn)
-		}
-	}
+	open := slices.Collect(maps.Keys(t.conns))
 	t.mu.Unlock()
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
