@@ -93,7 +93,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		cfg: &c.cfg, bound: g.bound, advertised: addr, view: c.View, lookup: lookupHost, dial: g.join,
 		synced: func() { notify(u.markSynced) }, logs: c.logs,
 	}
-	var work, keep sync.WaitGroup
+	var work, joins, keep sync.WaitGroup
 	keepCtx, stopKeeping := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopKeeping()
 	keep.Go(func() { u.run(keepCtx) })
@@ -101,10 +101,14 @@ func (c *Cluster) Run(ctx context.Context) error {
 	work.Go(func() {
 		c.local.announceChanges(ctx, c.cfg.LoadInterval, func() { g.broadcastMeta(0) })
 	})
-	// The goodbye does not wait for these two, whose exchange with a frozen member ends only with the gossip.
-	keep.Go(func() { r.run(ctx) })
 	redials := &redialler{view: c.View, dial: g.join, counters: c.logs.counters}
-	keep.Go(func() { redials.run(ctx, c.Watch(ctx)) })
+	joins.Go(func() { r.run(ctx) })
+	joins.Go(func() { redials.run(ctx, c.Watch(ctx)) })
+	joinsEnded := make(chan struct{})
+	keep.Go(func() {
+		joins.Wait() // An exchange with a frozen member may last until the gossip stops.
+		close(joinsEnded)
+	})
 	giveUp := time.AfterFunc(c.cfg.SyncedTimeout, func() { notify(u.markSynced) })
 
 	<-ctx.Done()
@@ -112,7 +116,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	g.transport.stopDials()
 	work.Wait()
 	if !errors.Is(context.Cause(ctx), ErrVanish) {
-		c.leaveGracefully(g, u)
+		c.leaveGracefully(g, u, joinsEnded)
 	}
 	err = g.stop()
 	stopKeeping()
@@ -120,12 +124,24 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return err
 }
 
-// streamWaitDivisor limits the wait for open streams to LeaveTimeout/streamWaitDivisor.
-const streamWaitDivisor = 4
+// exchangeWaitDivisor limits the wait for state exchanges in progress to LeaveTimeout/exchangeWaitDivisor.
+const exchangeWaitDivisor = 4
+
+// waitForExchanges waits for the state exchanges that others have begun, and for this node's own joins. The stream of a join is
+// closed before its members are known, so only the join's end counts.
+func (c *Cluster) waitForExchanges(g *gossip, joinsEnded <-chan struct{}) {
+	limit := c.cfg.LeaveTimeout / exchangeWaitDivisor
+	timeIsUp := time.After(limit)
+	g.transport.waitForInbound(limit)
+	select {
+	case <-joinsEnded:
+	case <-timeIsUp:
+	}
+}
 
 // leaveGracefully leaves the cluster. It announces Leaving first, so that other nodes see a departure rather
 // than a failure.
-func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
+func (c *Cluster) leaveGracefully(g *gossip, u *updater, joinsEnded <-chan struct{}) {
 	deadline := time.Now().Add(c.cfg.LeaveTimeout)
 	c.logs.leaving.Store(true)
 	c.SetState(Leaving)
@@ -133,7 +149,7 @@ func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 	// may have heard that it is up, and is unknown here until the exchange ends. Wait for that, or the
 	// node would get no goodbye.
 	g.broadcastMeta(0)
-	g.transport.waitForOpenStreams(c.cfg.LeaveTimeout / streamWaitDivisor)
+	c.waitForExchanges(g, joinsEnded)
 	u.inbox.put(event{member: c.local.node.memberName(), goodbye: true}) // Its own view must not show a failure either.
 	c.sayGoodbye(g, u)
 	// Announce again and wait, because the leave message replaces any update not yet sent.

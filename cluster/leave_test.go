@@ -27,8 +27,8 @@ func TestStopDoesNotWaitForAFrozenMember(t *testing.T) {
 
 				began := time.Now()
 				a.endWith(cause)
-				if took := time.Since(began); took > cfg.LeaveTimeout {
-					t.Errorf("the stop took %v, want at most %v", took, cfg.LeaveTimeout)
+				if took := time.Since(began); took > cfg.LeaveTimeout/2 {
+					t.Errorf("the stop took %v, want at most %v", took, cfg.LeaveTimeout/2)
 				}
 				if n := a.Stats().JoinFailures; n != 0 {
 					t.Errorf("the stop has counted %d failed joins, want none", n)

@@ -3,10 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -186,10 +184,15 @@ func (t *transport) Shutdown() error {
 	return err
 }
 
-// waitForOpenStreams waits up to limit for memberlist to close the streams that are open now.
-func (t *transport) waitForOpenStreams(limit time.Duration) {
+// waitForInbound waits up to limit for memberlist to close the accepted streams that are open now.
+func (t *transport) waitForInbound(limit time.Duration) {
 	t.mu.Lock()
-	open := slices.Collect(maps.Keys(t.conns))
+	var open []*trackedConn
+	for conn := range t.conns {
+		if conn.inbound {
+			open = append(open, conn)
+		}
+	}
 	t.mu.Unlock()
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
