@@ -394,7 +394,7 @@ var hostileAnswers = []struct {
 	{"a body of a 204", "GET", "HTTP/1.1 204 No Content\r\nContent-Length: 47\r\n\r\n" + evil, "HTTP/1.1 204 No Content\r\n"},
 	{"a body of a 304", "GET", "HTTP/1.1 304 Not Modified\r\nContent-Length: 47\r\n\r\n" + evil, "HTTP/1.1 304 Not Modified\r\n"},
 	{"an interim answer and more than one", "GET", "HTTP/1.1 100 Continue\r\n\r\n" + tapAnswer + evil, okay},
-	{"many interim answers", "GET", strings.Repeat("HTTP/1.1 102 Processing\r\n\r\n", 100) + tapAnswer + evil, "HTTP/1.1 502 "},
+	{"many interim answers", "GET", strings.Repeat("HTTP/1.1 102 Processing\r\n\r\n", 10_001) + tapAnswer + evil, "HTTP/1.1 502 "},
 	{"a head that is too long", "GET", "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 40_000) + "\r\nContent-Length: 2\r\n\r\nok" + evil, "HTTP/1.1 502 "},
 	{"chunks and more than one answer", "GET", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n" + evil, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"},
 	{"chunks that are none", "GET", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\nok\r\n0\r\n\r\n" + evil, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"},

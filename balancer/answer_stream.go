@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -22,10 +23,9 @@ type answerBody struct {
 	w       *upstream.Conn
 	limits  *Limits
 	header  *fasthttp.ResponseHeader // the client's, which gets the trailers
-	framing *fasthttp.Response       // takes the framing off
+	framing *fasthttp.Response       // reads the trailers, or a body without chunks
 	src     io.Reader
 	finish  func(clean bool)
-	chunked bool
 	ended   bool
 	rec     *requestRecord // how much was passed on
 	batch   *writeBatch    // nil if each write goes to the client at once
@@ -36,13 +36,14 @@ type answerBody struct {
 
 func newAnswerBody(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, length int, limits *Limits, finish func(bool)) *answerBody {
 	framing := fasthttp.AcquireResponse()
-	framing.StreamBody = true
-	framing.Header.SetContentLength(length)
-	_ = framing.ReadBody(br, 0) // cannot fail: a streamed body is read later
-	setAnswerSource(ctx.Conn(), w.Conn)
-	b := &answerBody{
-		client: ctx.Conn(), w: w, limits: limits, header: &ctx.Response.Header,
-		framing: framing, src: framing.BodyStream(), finish: finish, chunked: length == headers.Chunked,
+	b := &answerBody{client: ctx.Conn(), w: w, limits: limits, header: &ctx.Response.Header, framing: framing, finish: finish}
+	if length == headers.Chunked {
+		b.src = upstream.NewChunkReader(br, framing.Header.ReadTrailer)
+	} else {
+		framing.StreamBody = true
+		framing.Header.SetContentLength(length)
+		_ = framing.ReadBody(br, 0) // cannot fail: a streamed body is read later
+		b.src = framing.BodyStream()
 	}
 	w.BeginStream(b.awaitServer)
 	return b
@@ -65,13 +66,6 @@ func (b *answerBody) awaitServer() error {
 	err := b.batch.flush()
 	b.w.Conn.SetReadDeadline(time.Now().Add(b.limits.ConnectTimeout))
 	return err
-}
-
-// setAnswerSource records on the client's connection which comet connection streams its answer.
-func setAnswerSource(client, comet net.Conn) {
-	if c := clientConnOf(client); c != nil {
-		c.setAnswerSource(comet)
-	}
 }
 
 // readAhead reads the response to a handshake before its head is relayed, since the result decides about cookies.
@@ -103,9 +97,6 @@ func (b *answerBody) Read(p []byte) (int, error) {
 		b.rec.relayedFrom.Current().NoteResponse()
 	}
 	b.rec.inspectAnswer(p[:n])
-	if errors.Is(err, io.EOF) && b.chunked && b.w.PeerClosed {
-		err = io.ErrUnexpectedEOF // fasthttp mistakes EOF between two chunks for the end of the body
-	}
 	if u := b.w.Upload; u != nil && n > 0 {
 		u.ExtendDeadlines()
 	}
@@ -132,7 +123,6 @@ func (b *answerBody) Close() error {
 		return nil
 	}
 	err := b.batch.end()
-	setAnswerSource(b.client, nil)
 	b.w.EndStream()
 	_ = b.framing.CloseBodyStream() // it closes nothing, and cannot fail
 	fasthttp.ReleaseResponse(b.framing)
@@ -142,7 +132,7 @@ func (b *answerBody) Close() error {
 }
 
 // streamUntilClose passes on a body of unknown length to a client of HTTP/1.0, which
-// knows no chunks: the end of the connection is the end of the body.
+// knows no chunks: the end of the connection is the end of the body. So only a reset can tell the client that the body is cut.
 func (b *answerBody) streamUntilClose(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Header.Del(fasthttp.HeaderTransferEncoding)
 	ctx.Response.Header.SetConnectionClose()
@@ -150,12 +140,20 @@ func (b *answerBody) streamUntilClose(ctx *fasthttp.RequestCtx) {
 	ctx.SetUserValue(hijackedHead{}, head)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
-		defer conn.Close()
-		defer b.Close()
+		setResetOnClose(b.client, true)
 		conn.SetWriteDeadline(time.Now().Add(b.limits.WriteTimeout))
-		if _, err := conn.Write(*head); err == nil {
-			_, _ = io.Copy(conn, onlyReader{b}) // closing is the only way to signal an error
+		_, err := conn.Write(*head)
+		if err == nil {
+			_, err = io.Copy(conn, onlyReader{b})
 		}
+		b.Close()
+		if err != nil {
+			setUnreadInput(b.client, false) // A lingering close would begin like an orderly one.
+			tunnel.ResetConn(b.client)
+			return
+		}
+		setResetOnClose(b.client, false)
+		conn.Close()
 	})
 }
 

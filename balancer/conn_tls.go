@@ -157,6 +157,7 @@ func (b *Balancer) handshakeTLS(c *clientConn, cfg *tls.Config) (net.Conn, error
 		var record tls.RecordHeaderError
 		if errors.As(err, &record) && looksLikeHTTP(record.RecordHeader[:]) {
 			_, _ = io.WriteString(c, useHTTPSAnswer) // fails only if the client has gone
+			setUnreadInput(c, true)
 		}
 		return nil, err
 	}

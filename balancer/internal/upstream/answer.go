@@ -254,8 +254,9 @@ func Header(head []byte, name string) string {
 	return string(bytes.Join(values, []byte(", ")))
 }
 
-// maxInterim is how many interim answers may come before the one that counts.
-const maxInterim = 16
+// maxInterim is how many interim answers may come before the one that counts. It only stops a server that has run away:
+// Rails sends a 103 for each script of a page, and there may be hundreds.
+const maxInterim = 10_000
 
 // NextAnswer reads a complete answer head from br, skipping interim answers (1xx). head is valid until
 // the next read. If toHead is set, the request was a HEAD, and the answer has no body whatever its

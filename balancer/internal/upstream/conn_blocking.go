@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"syscall"
+	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
@@ -22,13 +23,14 @@ type blocking struct {
 	socket  syscall.RawConn
 	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
 
-	ClientErr   error        // the client broke off within the request
-	Upload      *upload      // passes the body of the present request on; nil when there is none, or it ended
-	ahead       []byte       // unconsumed answer bytes read by an event loop
-	aheadBuffer *[]byte      // has those bytes, if it is from largeBuffers
-	first       *chunk.Chunk // the beginning of an answer, and how much of it was taken
-	taken       int
-	beforeRead  func() error // see BeginStream
+	ClientErr    error        // the client broke off within the request
+	Upload       *upload      // passes the body of the present request on; nil when there is none, or it ended
+	ahead        []byte       // unconsumed answer bytes read by an event loop
+	aheadBuffer  *[]byte      // has those bytes, if it is from largeBuffers
+	first        *chunk.Chunk // the beginning of an answer, and how much of it was taken
+	taken        int
+	beforeRead   func() error // see BeginStream
+	isCollecting bool         // see CollectBody
 
 	// Guarded by Pool.mu.
 	interrupted bool // its wait was interrupted, for the reason in why
@@ -75,6 +77,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 		return c.readAhead(p), nil
 	}
 	if c.first == nil {
+		if c.isCollecting {
+			c.Conn.SetReadDeadline(time.Now().Add(c.Pool.limits().AnswerTime))
+		}
 		n, err := c.Conn.Read(p)
 		c.PeerClosed = errors.Is(err, io.EOF)
 		return n, err
@@ -86,6 +91,13 @@ func (c *Conn) Read(p []byte) (int, error) {
 		c.first, c.taken = nil, 0
 	}
 	return n, nil
+}
+
+// CollectBody calls read, which reads a whole body from c. Meanwhile, the server's time begins again with each read.
+func (c *Conn) CollectBody(read func() error) error {
+	c.isCollecting = true
+	defer func() { c.isCollecting = false }()
+	return read()
 }
 
 // TakeBuffered takes what awaitAnswer or an event loop has read and nobody has taken yet.
