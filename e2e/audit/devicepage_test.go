@@ -46,7 +46,7 @@ func releasedScript(s *site) string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return filepath.Join(root, "testdata", "released", "halley-0.7.0.js")
+	return filepath.Join(root, "testdata", "released", "halley-0.8.0.js")
 }
 
 // page drives testdata/clients/audit/page.js, which describes the commands and reports. Each subscription has a callback.

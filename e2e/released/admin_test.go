@@ -61,6 +61,8 @@ func (s *story) tell() {
 		s.asks("comet", a.Admin, "GET", route)
 		s.asks("balancer", front.Admin, "GET", route)
 	}
+	s.asks("comet", a.Listen, "GET", "cometd/readyz")
+	s.asks("balancer", front.Listen, "GET", "cometd/readyz")
 	for program, admin := range map[string]string{"comet": a.Admin, "balancer": front.Admin} {
 		s.asks(program, admin, "OPTIONS", "")
 		s.responses.record(program, request{method: "PUT", addr: admin, path: "/log-level", body: `{"level":"info"}`})

@@ -133,7 +133,7 @@ func (s setting) arg(round int) string {
 }
 
 var (
-	heading = regexp.MustCompile(`(?m)^  (--[\w-]+)?(?: (\S.*?))?(?:   (HALLEY_\w+))?$|^  (HALLEY_\w+)$`)
+	heading = regexp.MustCompile(`(?m)^  (--[\w-]+)?(?: (\S.*?))?(?:   (HALLEY_\w+))?$|^  (HALLEY_\w+)(?:, or (--[\w-]+) (\S+))?$`)
 	preset  = regexp.MustCompile(`Default: (\S+)\.( |$)`)
 )
 
@@ -141,6 +141,7 @@ var (
 var needed = map[string]string{
 	"--comets": "http://127.0.0.1:8081", "--name": "a", "--trusted-proxies": "127.0.0.1",
 	"--at": "10s", "--every": "10s", "--login": "/login", "--store-dir": "store", "--claim": "role=admin",
+	"--publish-with": "cat", "--fields": `{"ext":{}}`,
 }
 
 // conflict matches an error about a combination of flags, such as "only works with --compose", or about a variable that
@@ -166,8 +167,8 @@ func settingsOf(t *testing.T, program, command string) []setting {
 		}
 		text, _, _ := strings.Cut(help[at[1]:end], "\n\n")
 		text = strings.Join(strings.Fields(text), " ")
-		s := setting{program: program, command: command, flag: group(1), variable: group(3) + group(4)}
-		switch unit := group(2); {
+		s := setting{program: program, command: command, flag: group(1) + group(5), variable: group(3) + group(4)}
+		switch unit := group(2) + group(6); {
 		case s.flag == "" || unit == "":
 		case strings.Contains(unit, "|"):
 			s.value = "=" + strings.TrimSuffix(unit, ",...")

@@ -59,8 +59,8 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 func distinctScripts(t *testing.T, root string) (scripts []string) {
 	seen := map[string]bool{}
 	for _, script := range []string{
-		"comet/js/halley.js", "testdata/released/halley-0.7.0.js", "testdata/released/halley-0.6.0.js",
-		"testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
+		"comet/js/halley.js", "testdata/released/halley-0.8.0.js", "testdata/released/halley-0.7.0.js",
+		"testdata/released/halley-0.6.0.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
 	} {
 		text, err := os.ReadFile(filepath.Join(root, script))
 		if err != nil {
