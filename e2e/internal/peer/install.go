@@ -43,6 +43,7 @@ var projects = map[string]*project{
 	"java-oort":   ofJavaServer("java-oort"),
 	"java-client": ofJava(),
 	"java-server": ofJavaServer("java-server"),
+	"relay":       ofJava(),
 }
 
 func ofNode() *project {
