@@ -21,7 +21,7 @@ type RebalanceStatus struct {
 	Moved int `json:"moved"`
 	Left  int `json:"left"`
 	// Unmovable counts the clients on comets with more than their share that cannot be moved: those that are routed by
-	// address, and those that share the cookie by which they are routed.
+	// address, and those that share the cookie by which they are routed. With several paths, any client that polls may share it.
 	Unmovable int `json:"unmovable"`
 	// Denied counts the moved clients whose next handshake was refused for good. If most are, the rebalancing is Stopped,
 	// and no automatic one begins until [Balancer.Rebalance] is called.

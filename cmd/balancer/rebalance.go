@@ -82,7 +82,8 @@ func rebalanceResult(w io.Writer, status *balancer.RebalanceStatus) error {
 		_, err := fmt.Fprintln(w, moved+"; the load is even")
 		return err
 	case status.Unmovable > 0:
-		return fmt.Errorf("%s; the load is still uneven: %d cannot be moved, because they are routed by client IP or share a cookie", moved, status.Unmovable)
+		return fmt.Errorf("%s; the load is still uneven: %d cannot be moved, because they are routed by client IP, "+
+			"or poll with a cookie that other tabs or Bayeux paths may share", moved, status.Unmovable)
 	}
 	return errors.New(moved + "; the load is still uneven: clients did not poll within drain-time, arrived slowly or went " +
 		"elsewhere, or the set of servers kept changing")

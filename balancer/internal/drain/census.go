@@ -100,7 +100,7 @@ func (m *Manager) findRebalancingMover(keys *fleet.RoutingKeys, d fleet.Decision
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	p := cs.pollersOf(d.Comet)
-	if !p.isMovable(m.fleet, keys, d.Reason) {
+	if !p.isMovable(m, keys, d.Reason) {
 		return mover{}, false
 	}
 	_, hasPolledBefore = p.betweenPolls[keyOf(keys.ClientID)]
@@ -123,23 +123,29 @@ func (m *Manager) CountPoller(keys *fleet.RoutingKeys, c *fleet.Comet, why fleet
 	if browser := m.BrowserOf(keys.Cookie); why != fleet.ReasonClientID && browser != 0 && p.browsers[browser] == 0 {
 		p.browsers[browser] = id
 	}
-	if !p.isMovable(m.fleet, keys, why) {
+	if !p.isMovable(m, keys, why) {
 		p.unmovable[id] = struct{}{}
 	}
 }
 
 // isMovable reports whether the client of a poll can be sent to a comet of the balancer's choice, without affecting
 // other sessions.
-func (p *pollers) isMovable(f *fleet.Fleet, keys *fleet.RoutingKeys, why fleet.Reason) bool {
-	id, browser := keyOf(keys.ClientID), keyOf(f.BrowserID(keys.Cookie))
+func (p *pollers) isMovable(m *Manager, keys *fleet.RoutingKeys, why fleet.Reason) bool {
+	id, browser := keyOf(keys.ClientID), m.BrowserOf(keys.Cookie)
 	if _, fixed := p.unmovable[id]; fixed {
 		return false
 	}
 	if browser == 0 {
-		return (why == fleet.ReasonClientID || why == fleet.ReasonLearnt) && f.PlacesByLoad()
+		return (why == fleet.ReasonClientID || why == fleet.ReasonLearnt) && m.fleet.PlacesByLoad()
 	}
 	// A new cookie would cut the browser's other sessions off from their comet, unless their clientIds lead there.
-	if first := p.browsers[browser]; why != fleet.ReasonClientID && first != 0 && first != id {
+	if why == fleet.ReasonClientID {
+		return true
+	}
+	if m.host.Settings().HasSeveralPaths { // Nothing shows a session at another endpoint while its poll is held.
+		return false
+	}
+	if first := p.browsers[browser]; first != 0 && first != id {
 		p.unmovable[first] = struct{}{}
 		return false
 	}

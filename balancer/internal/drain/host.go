@@ -41,9 +41,10 @@ type Host interface {
 
 // Settings are those of the balancer that drains use.
 type Settings struct {
-	DrainTime      time.Duration
-	DrainRate      int           // clients per second
-	RebalanceAfter time.Duration // 0 turns automatic rebalancing off
+	DrainTime       time.Duration
+	DrainRate       int           // clients per second
+	RebalanceAfter  time.Duration // 0 turns automatic rebalancing off
+	HasSeveralPaths bool          // A browser may have sessions at several Bayeux endpoints.
 }
 
 // Socket is any comparable value that identifies a WebSocket which stays open when its client moves. It is nil for any other client.

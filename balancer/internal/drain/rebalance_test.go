@@ -180,3 +180,23 @@ func TestCensusForgetsAClientThatStopsPolling(t *testing.T) {
 		}
 	})
 }
+
+func TestSeveralPathsKeepPollersWithTheirCookie(t *testing.T) {
+	run(t, func(f *fixture) { f.settings.HasSeveralPaths = true }, func(t *testing.T, f *fixture) {
+		f.rebalance()
+		pass(drainTick)
+		const pollers = 6
+		for n := range pollers {
+			keys := f.pollOf(n).Keys
+			f.CountPoller(keys, f.a, fleet.ReasonCookie)
+			f.BeginHold(f.a, keys.ClientID)
+		}
+		pass(untilFirstRound)
+		if s := f.Rebalancing(); s.UnderWay() || s.Even || s.Moved != 0 || s.Unmovable != pollers {
+			t.Errorf("got %+v, want it ended and uneven, with %d unmovable clients", s, pollers)
+		}
+		if !newCensus().pollersOf(f.a).isMovable(f.Manager, f.pollOf(0).Keys, fleet.ReasonClientID) {
+			t.Error("a poller that is routed by its clientId cannot be moved")
+		}
+	})
+}
