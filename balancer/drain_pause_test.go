@@ -52,7 +52,7 @@ func TestPausedDrainClosesNoWebSocket(t *testing.T) {
 		}
 		defer conn.Close()
 		for n := range uint64(5) {
-			b.fleet.BeginHandshake(b.comet(sick), fleet.Client{ID: n, Address: n}).End(fleet.HandshakeError)
+			b.fleet.BeginHandshake(b.comet(sick), fleet.Client{ID: n, Address: n}, 0).End(fleet.HandshakeError)
 		}
 		if err := b.Drain("drained", true); err != nil {
 			t.Fatal(err)

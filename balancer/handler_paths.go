@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
@@ -53,6 +54,18 @@ func isUnderPath(h *fasthttp.RequestHeader, prefix string) bool {
 	path, _ := headers.Target(h)
 	path, _, _ = bytes.Cut(path, []byte{'?'})
 	return endpoint.MayReach(prefix, path)
+}
+
+// isForCheckedEndpoint reports whether a request has the URL of a handshake, a poll or an upgrade at the first path. A healthy server may
+// know no other URL below that path.
+func (rq *request) isForCheckedEndpoint() bool {
+	if rq.Kind != fleet.KindBayeux || rq.FurtherPath {
+		return false
+	}
+	target, _ := headers.Target(rq.head.Header)
+	path, _, _ := strings.Cut(string(target), "?")
+	below := strings.TrimPrefix(path, strings.TrimSuffix(rq.conf.firstPath(), "/"))
+	return below == "" || below == "/" || below == "/handshake" || below == "/connect"
 }
 
 // SetReadyCheck has a function decide on the response to PATH/readyz, where nil means ready. Without one, the balancer is ready

@@ -1,23 +1,24 @@
 package balancer
 
-import "testing"
+import (
+	"net"
+	"testing"
+)
 
 func TestHandshakeResultsOnAWebSocket(t *testing.T) {
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
-	for _, why := range []string{"403::denied", "503::no_database"} {
-		s.sendToComet(handshakeBody)
-		s.sendFromComet(refusedHandshake(why))
-		s.expectFrame("1 " + why)
-	}
+	s.sendToComet(handshakeBody)
+	s.sendFromComet(refusedHandshake("403::denied"))
+	s.expectFrame("1 403::denied")
 	s.sendToComet(handshakeBody)
 	s.sendFromComet(acceptedHandshake)
 	s.expectFrame("1")
 	s.sendToComet(handshakeBody)
 	s.comet.Close()
 	s.nextComet()
-	if got := s.CometsNamed("first")[0].Handshakes; got.Accepted != 1 || got.Denied != 1 || got.Errors != 2 {
-		t.Errorf("got %+v, want 1 accepted, 1 denied and 2 errors", got)
+	if got := s.CometsNamed("first")[0].Handshakes; got.Accepted != 1 || got.Denied != 1 || got.Errors != 1 {
+		t.Errorf("got %+v, want 1 accepted, 1 denied and 1 error", got)
 	}
 }
 
@@ -27,8 +28,8 @@ func TestHandshakeOnAWebSocketLeavesAnAvoidedServer(t *testing.T) {
 		s := scriptSocket(t, quickConfig(), "")
 		if isRetry {
 			s.sendToComet(handshakeBody)
-			s.sendFromComet(refusedHandshake("500::failed"))
-			s.expectFrame("1 500::failed")
+			s.sendFromComet(refusedHandshake("403::denied"))
+			s.expectFrame("1 403::denied")
 		}
 		s.avoid(s.first, s.second)
 		s.handshakeAtNext()
@@ -65,6 +66,26 @@ func TestFailedFirstConnectOnAWebSocketCountsAsAnError(t *testing.T) {
 		}
 		if got := s.CometsNamed("first")[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
 			t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
+		}
+	}
+}
+
+// A browser's first upgrade is given a cookie, which a repetition of that upgrade lacks.
+func TestRetryOnAWebSocketGoesToAnotherServer(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	for _, headers := range []string{"", "User-Agent: Mozilla/5.0\r\n"} {
+		s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+		s.first = newFakeComet(t, "first", rawSocket(s.upgrades))
+		s.second = newFakeComet(t, "second", rawSocket(s.upgrades))
+		s.testBalancer = startWithFastPathIf(t, true, quickConfig(), s.first, s.second)
+		s.open(headers)
+		s.sendToComet(handshakeBody)
+		s.sendFromComet(refusedHandshake("503::no_database"))
+		s.expectFrame("1 503::no_database")
+		s.handshakeAtNext()
+		if s.first.requests() != 1 || s.second.requests() != 1 {
+			t.Errorf("with %q, the servers got %d and %d upgrades, want one each", headers, s.first.requests(), s.second.requests())
 		}
 	}
 }

@@ -32,10 +32,10 @@ func respondChunked(status int, body string) http.HandlerFunc {
 func (r *testBalancer) avoid(sick, well *fakeComet) {
 	r.t.Helper()
 	for client := range uint64(5) {
-		r.fleet.BeginHandshake(r.comet(sick), fleet.Client{ID: client, Address: client}).End(fleet.HandshakeError)
+		r.fleet.BeginHandshake(r.comet(sick), fleet.Client{ID: client, Address: client}, 0).End(fleet.HandshakeError)
 	}
 	r.until("the server is avoided", func() bool {
-		r.fleet.BeginHandshake(r.comet(well), fleet.Client{}).End(fleet.HandshakeAccepted)
+		r.fleet.BeginHandshake(r.comet(well), fleet.Client{}, 0).End(fleet.HandshakeAccepted)
 		return r.comet(sick).IsAvoided()
 	})
 }
@@ -172,6 +172,38 @@ func TestFailedFirstPollCountsAsAnError(t *testing.T) {
 			if got := r.Comets()[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
 				t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
 			}
+		}
+	})
+}
+
+func TestLoneUserGetsInAtTheSecondAttempt(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	for _, f := range []fault{faultHandshakes, faultLoginHangs} {
+		t.Run(string(f), func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, twoApplications, nil)
+				user := s.usersAt(s.servers[0], 1)[0]
+				s.servers[0].begin(f)
+				if first, second := user.enter(), user.enter(); first || !second {
+					t.Errorf("the attempts succeed: %v and %v, want only the second", first, second)
+				}
+			})
+		})
+	}
+}
+
+// The browser falls back to long-polling, and its other tabs may have sessions at that server.
+func TestFailedUpgradeLeavesABrowserAtItsServer(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		own := newFakeComet(t, "own", respondChunked(501, ""))
+		other := newFakeComet(t, "other", answerOK)
+		r := startWithFastPathIf(t, true, quickConfig(), own, other)
+		cookie := r.cookieOf(own)
+		r.get("/cometd", cookie, "Upgrade: websocket", "Connection: Upgrade")
+		r.post(handshakeBody, cookie)
+		if got := own.requests(); got != 2 {
+			t.Errorf("the browser's server got %d requests, want the upgrade and the handshake", got)
 		}
 	})
 }

@@ -37,6 +37,7 @@ const (
 	faultKilled      fault = "killed"
 	faultSilent      fault = "silent"
 	faultBadGateway  fault = "502" // the application has died behind its web server
+	faultUndeployed  fault = "404"
 	faultHealth      fault = "health"
 	faultSlowHealth  fault = "slow health"
 	faultHandshakes  fault = "handshakes"
@@ -160,6 +161,8 @@ func (s *siteServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case s.has(faultBadGateway):
 		w.WriteHeader(http.StatusBadGateway)
+	case s.has(faultUndeployed):
+		w.WriteHeader(http.StatusNotFound)
 	case s.role == roleSorry && r.Method != http.MethodGet:
 		w.WriteHeader(http.StatusMethodNotAllowed)
 	case r.URL.Path == "/cometd":

@@ -14,17 +14,18 @@ import (
 type grade uint8
 
 const (
-	gradeHealthy     grade = iota // it passes its checks
-	gradeDoubted                  // it passes them, but is on probation, or clients have seen it fail
-	gradeServing                  // it fails them, but serves users, or its Bayeux endpoint replies
-	gradeFull                     // it is healthy, but at a limit
-	gradeAppOnly                  // it serves application requests, but its users would get no Bayeux session
-	gradeAppErrors                // it passes its checks, but visitors get errors
-	gradeMaintenance              // it is a maintenance page, and the work is an application request
-	gradeUnproven                 // its checks get errors, and no user has shown whether it works
-	gradeErrors                   // users get errors
-	gradeSilent                   // nobody gets a response
-	gradeNoBayeux                 // it is a maintenance page, and the work is a session
+	gradeHealthy      grade = iota // it passes its checks
+	gradeDoubted                   // it passes them, but is on probation, or clients have seen it fail
+	gradeServing                   // it fails them, but serves users, or its Bayeux endpoint replies
+	gradeFailedClient              // it has failed a handshake of the client that is being routed; see retry.go
+	gradeFull                      // it is healthy, but at a limit
+	gradeAppOnly                   // it serves application requests, but its users would get no Bayeux session
+	gradeAppErrors                 // it passes its checks, but visitors get errors
+	gradeMaintenance               // it is a maintenance page, and the work is an application request
+	gradeUnproven                  // its checks get errors, and no user has shown whether it works
+	gradeErrors                    // users get errors
+	gradeSilent                    // nobody gets a response
+	gradeNoBayeux                  // it is a maintenance page, and the work is a session
 
 	// These get application requests only, and only for want of any other application server.
 	gradeUnweighted // its weight is 0
@@ -65,6 +66,7 @@ type assessment struct {
 	failsChecks      bool
 	failsAppRequests bool
 	isUnresponsive   bool // the latest check of its Bayeux endpoint got no response
+	refusesChecks    bool // see [Comet.hasBegunToRefuseChecks]
 	isAvoided        bool
 	// failedAddress is the one address whose clients keep failing here, if hasFailedAddress is set. Whether that is their
 	// fault or the server's is not known yet, so only their new sessions go elsewhere.
@@ -101,6 +103,7 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	}
 	a.failsChecks = c.health.Symptom != healthcheck.NoSymptom
 	a.isUnresponsive = c.health.Endpoint.LacksResponse()
+	a.refusesChecks = c.hasBegunToRefuseChecks()
 	a.isAvoided = c.cond.Avoided
 	a.failedAddress = failures.address
 	a.hasFailedAddress = failures.isOfOneAddress && !c.cond.Avoided
@@ -191,6 +194,8 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, appRequests 
 		byChecks = gradeServing
 	}
 	switch bayeux := &c.traffic[KindBayeux]; {
+	case c.hasBegunToRefuseChecks() && bayeux.hasFailedLast(): // The polls that it held before may still succeed.
+		sessions = gradeErrors
 	case bayeux.isServed():
 		sessions = gradeServing
 	case endpoint.LacksResponse():
@@ -214,6 +219,12 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, appRequests 
 		appRequests = byChecks
 	}
 	return sessions, appRequests
+}
+
+// hasBegunToRefuseChecks reports whether the Bayeux endpoint answers the checks with an error, as it does when its application
+// is undeployed. If it has never passed one, the checks are more likely to be misconfigured.
+func (c *Comet) hasBegunToRefuseChecks() bool {
+	return c.health.Endpoint.IsErrorResponse() && c.runs.hasEndpointPassed
 }
 
 // isUnfit reports whether the latest check has shown that the server must get no new session, not even as a last resort.

@@ -182,7 +182,7 @@ func TestClientThatFailsEverywhereGetsNoTrial(t *testing.T) {
 		b.avoidFirst()
 		b.after(minTrialPause)
 		faulty := RoutingKeys{Handshake: true, IP: testIP(999)}
-		b.fleet.BeginHandshake(b.comet("c1:80"), Client{Address: testKey(999)}).End(HandshakeError)
+		b.fleet.BeginHandshake(b.comet("c1:80"), Client{Address: testKey(999)}, 0).End(HandshakeError)
 		if b.fleet.Route(&faulty).IsTrial || !b.getsTrial(RoutingKeys{Handshake: true}) {
 			t.Error("the trial has not gone to another client")
 		}
@@ -205,7 +205,7 @@ func TestWhichConnectsTakeAServerOut(t *testing.T) {
 			b := startSettled(t, hosts(2))
 			sick := b.comet("c0:80")
 			for i := range c.fails {
-				b.fleet.BeginHandshake(sick, testClient(uint64(i))).EndWithSession(HandshakeAccepted, string(testTag(i)))
+				b.fleet.BeginHandshake(sick, testClient(uint64(i)), 0).EndWithSession(HandshakeAccepted, string(testTag(i)))
 			}
 			b.after(c.after)
 			for i, fails := range c.fails {
@@ -217,6 +217,41 @@ func TestWhichConnectsTakeAServerOut(t *testing.T) {
 			if got := sick.IsAvoided(); got != c.avoided {
 				t.Errorf("%s: the server is avoided: %v, want %v", name, got, c.avoided)
 			}
+		})
+	}
+}
+
+func TestLatestUserDecidesOnlyWhereChecksHaveBegunToGetErrors(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		atFirst, later error
+		decides        bool
+	}{
+		"status 404":            {nil, responds(healthcheck.WrongResponse), true},
+		"status 503":            {nil, responds(healthcheck.Unavailable), true},
+		"a timeout":             {nil, errSilent, false},
+		"a redirect":            {nil, responds(healthcheck.Redirect), false},
+		"a failing health page": {nil, errHealthPage, false},
+		"misconfigured checks":  {responds(healthcheck.ServerError), responds(healthcheck.ServerError), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				b := newBench(t, nil, hosts(1)...)
+				b.fails("c0:80", c.atFirst)
+				b.run()
+				b.fails("c0:80", c.later)
+				b.after(evidenceTime)
+				server := b.comet("c0:80")
+				worksAfter := func(note func(Kind)) bool {
+					note(KindBayeux)
+					b.after(3 * time.Second)
+					return server.assessment().grades[workSession].works()
+				}
+				got := [...]bool{worksAfter(server.NoteServed), worksAfter(server.NoteFailed), worksAfter(server.NoteServed)}
+				if want := [...]bool{true, !c.decides, true}; got != want || server.RefusesChecks() != c.decides {
+					t.Errorf("after a success, a failure and a success, it works: %v, want %v; a 404 counts: %v", got, want, server.RefusesChecks())
+				}
+			})
 		})
 	}
 }

@@ -110,12 +110,11 @@ func TestBusyServerKeepsItsSessionsWhileItAcceptsHandshakes(t *testing.T) {
 			b.handshakes("c0:80", HandshakeAccepted, 1)
 			b.after(time.Second)
 		}
-		for range 15 {
+		b.want("c0:80", lifecycle.Suspect)
+		for range 8 { // Handshakes at a further path do not show that the first endpoint is only busy.
 			b.fleet.BeginFurtherHandshake(b.comet("c0:80")).End(HandshakeAccepted)
 			b.after(time.Second)
 		}
-		b.want("c0:80", lifecycle.Suspect)
-		b.after(5 * time.Second)
 		b.want("c0:80", lifecycle.Down)
 	})
 }

@@ -15,7 +15,7 @@ import (
 func (b *testFleet) handshakes(addr string, result HandshakeResult, n int) {
 	for range n {
 		time.Sleep(time.Millisecond)
-		b.fleet.BeginHandshake(b.comet(addr), testClient(rand.Uint64())).End(result)
+		b.fleet.BeginHandshake(b.comet(addr), testClient(rand.Uint64()), 0).End(result)
 	}
 }
 
@@ -39,13 +39,13 @@ func TestWhichHandshakesTakeAServerOut(t *testing.T) {
 		"denials":    {func(b *testFleet) { b.handshakes("c0:80", HandshakeDenied, 100) }, false},
 		"no reply": {func(b *testFleet) {
 			for client := range uint64(5) {
-				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(client))
+				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(client), 0)
 			}
 			b.after(handshakeTimeout)
 		}, true},
 		"errors of one client": {func(b *testFleet) {
 			for range 100 {
-				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(1)).End(HandshakeError)
+				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(1), 0).End(HandshakeError)
 			}
 		}, false},
 		"errors between successes": {func(b *testFleet) {

@@ -25,6 +25,9 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 			byLoad = byLoad || canBindSession(s, &o)
 		}
 	}
+	if !byLoad && !r.Rehandshake {
+		o.retry = 0 // The client's next requests may have only their address to find the session.
+	}
 	d := Decision{Reason: placeReason(r, byLoad)}
 	if byLoad {
 		d.Comet = pickLessLoaded(s.Comets, &o)

@@ -15,13 +15,19 @@ func (s *Snapshot) hasRefugeFor(address uint64) bool {
 	return slices.ContainsFunc(s.Comets, func(c *Comet) bool { return c.LetsUsersIn() && !c.failsAddress(address) })
 }
 
-// Shuns reports whether a handshake from an address should go to another server than c.
-func (s *Snapshot) Shuns(c *Comet, address uint64) bool {
-	return (c.IsAvoided() && s.HasBetter(c)) || (c.failsAddress(address) && s.hasRefugeFor(address))
+// Shuns reports whether a handshake of a client at an address should go to another server than c.
+func (s *Snapshot) Shuns(c *Comet, address uint64, retry RetryKey) bool {
+	o := routeOptions{retry: retry}
+	isShunnedByAll := c.IsAvoided() && s.HasBetter(c)
+	isShunnedByAddress := c.failsAddress(address) && s.hasRefugeFor(address)
+	return isShunnedByAll || isShunnedByAddress || o.retriesElsewhere(c, s)
 }
 
 // shunFailures prepares the options for one request. Sessions that exist are not affected.
 func (o *routeOptions) shunFailures(r *RoutingKeys, s *Snapshot) {
+	if r.Handshake || r.Rehandshake {
+		o.retry = o.retryKeyOf(r, r.Cookie)
+	}
 	if s.hasFailedAddress && (r.beginsSession() || r.IsForApplication()) {
 		o.address = o.prefixes.Key(r.IP)
 		o.shunsForAddress = s.hasRefugeFor(o.address)
@@ -47,6 +53,9 @@ func (o *routeOptions) rankUnlessShunned(c *Comet, w work, ifShunned grade) (ran
 	g := c.assessment().grades[w]
 	if o.shuns(c) {
 		g = max(g, ifShunned)
+	}
+	if w == workSession && c.failedClients.has(o.retry) {
+		g = max(g, gradeFailedClient)
 	}
 	return c.rankAt(g)
 }

@@ -10,7 +10,7 @@ func TestServerIsShunnedOnlyForAnAddressThatMayDoBetterElsewhere(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		b := startSettled(t, hosts(2))
-		isShunnedFor := func(ip int) bool { return b.fleet.Snapshot().Shuns(b.comet("c0:80"), testKey(ip)) }
+		isShunnedFor := func(ip int) bool { return b.fleet.Snapshot().Shuns(b.comet("c0:80"), testKey(ip), 0) }
 		b.handshakesFrom(1, "c0:80", HandshakeError, 5)
 		if own, other := isShunnedFor(1), isShunnedFor(2); !own || other {
 			t.Errorf("shunned for the failing address: %v, for another: %v; want true and false", own, other)

@@ -12,7 +12,7 @@ import (
 func (b *testFleet) handshakesFrom(ip int, addr string, result HandshakeResult, n int) {
 	for id := range uint64(n) {
 		time.Sleep(time.Millisecond)
-		b.fleet.BeginHandshake(b.comet(addr), Client{ID: id, Address: testKey(ip)}).End(result)
+		b.fleet.BeginHandshake(b.comet(addr), Client{ID: id, Address: testKey(ip)}, 0).End(result)
 	}
 }
 

@@ -26,6 +26,13 @@ func isWithin(d time.Duration, at *atomic.Int64) bool {
 func (t *traffic) isServed() bool  { return isWithin(servedMemory, &t.servedAt) }
 func (t *traffic) hasFailed() bool { return isWithin(failureMemory, &t.failedAt) }
 
+// hasFailedLast reports whether the latest user's request has failed.
+func (t *traffic) hasFailedLast() bool { return t.hasFailed() && t.failedAt.Load() > t.servedAt.Load() }
+
+// RefusesChecks reports whether the server's Bayeux endpoint has begun to answer the checks with an error. Only then is
+// a user's 404 a failure of the server.
+func (c *Comet) RefusesChecks() bool { return c.assessment().refusesChecks }
+
 // FailsChecks reports whether the server's latest check has failed. Only then are NoteServed and NoteFailed of use.
 func (c *Comet) FailsChecks() bool { return c.assessment().failsChecks }
 

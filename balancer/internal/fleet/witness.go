@@ -53,6 +53,7 @@ func (r *run) isFailing() bool { return r.length > 0 && !r.passes }
 type checkRuns struct {
 	checks, endpoint         run
 	latestBegan, latestEnded time.Time
+	hasEndpointPassed        bool // in any run
 }
 
 // add reports whether the check has another outcome than the one before.
@@ -61,6 +62,7 @@ func (r *checkRuns) add(began time.Time, health *healthcheck.Record, enough int)
 	r.latestEnded = time.Now()
 	checksChanged := r.checks.add(health.Symptom == healthcheck.NoSymptom, began, enough)
 	endpointChanged := r.endpoint.add(health.Endpoint.ShowsApplication(), began, enough)
+	r.hasEndpointPassed = r.hasEndpointPassed || r.endpoint.passes
 	return checksChanged || endpointChanged
 }
 

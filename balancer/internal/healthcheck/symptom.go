@@ -35,6 +35,9 @@ const (
 // LacksResponse reports whether the check was neither refused nor answered.
 func (s Symptom) LacksResponse() bool { return s == NoResponse || s == Closed }
 
+// IsErrorResponse reports whether the check got a response that is neither the expected one nor a redirect.
+func (s Symptom) IsErrorResponse() bool { return s.isResponse() && !s.ShowsApplication() }
+
 // ShowsApplication reports whether an endpoint with this symptom has a running application behind it.
 func (s Symptom) ShowsApplication() bool { return s == NoSymptom || s == Redirect }
 

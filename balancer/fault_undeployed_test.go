@@ -1,0 +1,61 @@
+package balancer
+
+import (
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// An old poll succeeds while the checks fail, and then one more request of that user gets an error.
+func TestWhichErrorsConfirmAnUndeployment(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	for name, c := range map[string]struct {
+		fault       fault
+		path        string
+		isMarkedNow bool
+	}{
+		"404 at the endpoint":     {faultUndeployed, "/cometd", true},
+		"404 for CometD's poll":   {faultUndeployed, "/cometd/connect?a=b", true},
+		"502 at the endpoint":     {faultBadGateway, "/cometd", true},
+		"404 at a wrong path":     {faultUndeployed, "/cometd/wrong", false},
+		"404 at a further path":   {faultUndeployed, "/devices", false},
+		"404 outside of any path": {faultUndeployed, "/page", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, twoApplications, func(cfg *Config) { cfg.Path = "/cometd,/devices" })
+				server := s.servers[0]
+				user := s.usersAt(server, 1)[0]
+				time.AfterFunc(3*time.Second, func() { server.begin(c.fault) })
+				user.poll()
+				time.Sleep(time.Second)
+				if s.timesDown() > 0 {
+					t.Fatal("the server is down, although its latest user was served")
+				}
+				user.send(c.path, connectBody("1", user.session), "Content-Type: application/json")
+				time.Sleep(time.Second)
+				if isDown := s.timesDown() > 0; isDown != c.isMarkedNow {
+					t.Errorf("the server is down: %v, want %v", isDown, c.isMarkedNow)
+				}
+			})
+		})
+	}
+}
+
+func TestUndeploymentEverywhereMarksNoServerDown(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
+		user := s.usersAt(s.servers[0], 1)[0]
+		for _, server := range s.servers {
+			server.begin(faultUndeployed)
+		}
+		for range 60 {
+			user.poll()
+		}
+		if got := s.timesDown(); got != 0 {
+			t.Errorf("a server was marked down %d times, want never", got)
+		}
+	})
+}

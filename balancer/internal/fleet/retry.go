@@ -1,0 +1,69 @@
+package fleet
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/rendezvous"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// On a quiet site, too few clients fail for a server to be avoided. So a client whose handshake has failed at a server prefers
+// the others, until it gets in anywhere. That takes only one failure, so it changes no server's state, and moves no login.
+
+// RetryKey recognizes a client at its next handshake. A client with the key 0 is not remembered.
+type RetryKey uint64
+
+// RetryKey returns the key of the client that has sent a request, and has this browser cookie from now on.
+func (f *Fleet) RetryKey(r *RoutingKeys, cookie string) RetryKey {
+	o := f.currentRouteOptions()
+	return o.retryKeyOf(r, cookie)
+}
+
+// retryKeyOf leaves out Faye's client, whose handshake must reach the server of its WebSocket.
+func (o *routeOptions) retryKeyOf(r *RoutingKeys, cookie string) RetryKey {
+	if r.Faye || r.FurtherPath {
+		return 0
+	}
+	if r.Retry != 0 {
+		return r.Retry
+	}
+	if _, browser, isTagged := sticky.SplitCookie(cookie); isTagged {
+		return RetryKey(rendezvous.Hash(browser))
+	}
+	return RetryKey(o.prefixes.Key(r.IP))
+}
+
+// failedClients are those whose handshakes have failed at one server. One may take another's slot, which is rare
+// unless so many fail that the server is avoided anyway.
+type failedClients [256]atomic.Pointer[failedClient]
+
+type failedClient struct {
+	key RetryKey
+	at  time.Time
+}
+
+func (f *failedClients) slot(key RetryKey) *atomic.Pointer[failedClient] {
+	return &f[key%RetryKey(len(f))]
+}
+
+func (f *failedClients) add(key RetryKey) { f.slot(key).Store(&failedClient{key, time.Now()}) }
+
+func (f *failedClients) has(key RetryKey) bool {
+	failed := f.slot(key).Load()
+	return key != 0 && failed != nil && failed.key == key && time.Since(failed.at) < failureMemory
+}
+
+// forgetFailuresOf is called when a client has got in. The caller holds mu.
+func (f *Fleet) forgetFailuresOf(key RetryKey) {
+	for _, c := range f.comets {
+		if c.failedClients.has(key) {
+			c.failedClients.slot(key).Store(nil)
+		}
+	}
+}
+
+// retriesElsewhere reports whether c has failed this handshake's client, and another server may do better.
+func (o *routeOptions) retriesElsewhere(c *Comet, s *Snapshot) bool {
+	return c.failedClients.has(o.retry) && s.hasBetterAt(o.sessionRank, c)
+}
