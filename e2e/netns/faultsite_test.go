@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,6 +26,7 @@ type faultSite struct {
 	network   *network
 	namespace string
 	servers   []cometdServer
+	tomcats   []cometdServer // Only the rows that ask for them get these.
 }
 
 type cometdServer struct {
@@ -46,18 +48,39 @@ func (s *faultSite) startServers() {
 	t := s.network.t
 	s.servers = slices.DeleteFunc(s.servers, cometdServer.Ended)
 	for len(s.servers) < 3 {
-		var others []string
-		for _, other := range s.servers {
-			others = append(others, other.URL)
-		}
-		j := peer.StartJava(t, "cometd", "secret", []string{"/chaos/**"}, others, "--listen", s.network.subnet+".254:0", "--timeout", "30000")
-		for _, other := range s.servers {
-			j.Joined(proc.Patience, other.URL)
-			other.Joined(proc.Patience, j.URL)
-		}
-		s.start(t, nil, proc.Program(t, "comet"), "chaos", j.URL, "--clients", "20", "--duration", "1s", "--settle", "200ms").Wait(time.Minute)
-		s.servers = append(s.servers, cometdServer{j, strings.TrimSuffix(strings.TrimPrefix(j.URL, "http://"), "/cometd")})
+		j := peer.StartJava(t, "cometd", "secret", []string{"/chaos/**"}, urlsOf(s.servers), "--listen", s.network.subnet+".254:0", "--timeout", "30000")
+		s.servers = s.enlist(s.servers, cometdServer{j, strings.TrimSuffix(strings.TrimPrefix(j.URL, "http://"), "/cometd")})
 	}
+}
+
+// startTomcats does the same for the web application on Tomcat.
+func (s *faultSite) startTomcats() {
+	t := s.network.t
+	s.tomcats = slices.DeleteFunc(s.tomcats, cometdServer.Ended)
+	for len(s.tomcats) < 3 {
+		_, port, _ := net.SplitHostPort(testenv.Addr(t))
+		o := peer.WebappOptions{Generation: "4.0", Name: "tomcat-" + port, Listen: s.network.subnet + ".254:" + port, Secret: "secret", Channels: "/chaos/**"}
+		o.Cloud = urlsOf(s.tomcats)
+		s.tomcats = s.enlist(s.tomcats, cometdServer{peer.StartWebapp(t, o).Java, o.Listen})
+	}
+}
+
+func urlsOf(servers []cometdServer) (urls []string) {
+	for _, s := range servers {
+		urls = append(urls, s.URL)
+	}
+	return urls
+}
+
+// enlist adds a server to the others when it has joined them and is warm.
+func (s *faultSite) enlist(others []cometdServer, added cometdServer) []cometdServer {
+	t := s.network.t
+	for _, other := range others {
+		added.Joined(proc.Patience, other.URL)
+		other.Joined(proc.Patience, added.URL)
+	}
+	s.start(t, nil, proc.Program(t, "comet"), "chaos", added.URL, "--clients", "20", "--duration", "1s", "--settle", "200ms").Wait(time.Minute)
+	return append(others, added)
 }
 
 // start runs a program in the namespace.
@@ -71,25 +94,29 @@ type faultRun struct {
 	*testing.T
 	site    *faultSite
 	servers []cometdServer
+	path    string
 }
 
 func (s *faultSite) run(t *testing.T, row faultRow, proxy string) *chaos.Report {
 	t.Helper()
-	const leadTime, marker = 3 * time.Second, "true # the test causes the fault"
-	r := &faultRun{T: t, site: s, servers: s.servers[:row.servers]}
-	defer r.sicken("NONE", r.servers...)
+	const marker = "the test causes the fault"
+	r := &faultRun{T: t, site: s, servers: s.servers[:row.servers], path: "/cometd"}
+	defer r.sicken("NONE", s.servers...)
+	if row.isOnTomcat {
+		r.servers = s.tomcats
+		r.path = peer.WebappPath
+	}
 	defer r.iptables("-F")
 	defer s.start(t, nil, r.proxyCommand(proxy, row.healthPage)...).Kill()
-	comet, url := proc.Program(t, "comet"), "http://"+proxyAddr+"/cometd"
+	comet, url := proc.Program(t, "comet"), "http://"+proxyAddr+r.path
 	proc.Until(t, proc.Patience, "the proxy serves", func() error { return ip("netns exec " + s.namespace + " " + comet + " health " + url) })
 	var out strings.Builder
-	tool := s.start(t, func(line string) { out.WriteString(line) }, comet, "chaos", url, "--json", "--clients", "60", "--rate", "50",
-		"--transport", "mixed", "--settle", "500ms", "--grace", "12s", "--duration", (leadTime + row.lasts).String(), "--at", leadTime.String(), marker)
+	tool := s.start(t, func(line string) { out.WriteString(line) }, proc.Program(t, "faultcrowd"), "-lasts", row.lasts.String(), "-marker", marker, url)
 	testenv.Until(t, time.Minute, "the fault is due", func() bool { return strings.Contains(tool.Log(), marker) })
 	row.cause(r)
 	var report chaos.Report
 	if status := tool.Wait(2 * time.Minute); status != 0 || json.Unmarshal([]byte(out.String()), &report) != nil {
-		t.Fatalf("comet chaos ended with status %d: %s", status, &out)
+		t.Fatalf("the clients ended with status %d: %s", status, &out)
 	}
 	if report.Connected != report.Clients || report.Before.Hit > 0 {
 		t.Fatalf("before the fault, %d of %d clients connected and %d were cut off", report.Connected, report.Clients, report.Before.Hit)
@@ -108,7 +135,7 @@ func (r *faultRun) proxyCommand(proxy, healthPage string) []string {
 		if proxy == "other" {
 			program = os.Getenv("BALANCER")
 		}
-		command := []string{program, "--listen", proxyAddr, "--comets", "http://" + strings.Join(addrs, ",http://")}
+		command := []string{program, "--listen", proxyAddr, "--path", r.path, "--comets", "http://" + strings.Join(addrs, ",http://")}
 		if healthPage != "" {
 			command = append(command, "--check", "http", "--check-path", healthPage)
 		}
@@ -120,7 +147,7 @@ func (r *faultRun) proxyCommand(proxy, healthPage string) []string {
 	r.must(err)
 	defer file.Close()
 	r.must(template.Must(template.ParseFiles("../../testdata/bench/failover/haproxy-tuned.cfg")).Execute(file, map[string]any{
-		"Listen": proxyAddr, "Backends": addrs, "HealthPage": healthPage, "Fall": cmp.Or(os.Getenv("HAPROXY_FALL"), "3"),
+		"Listen": proxyAddr, "Path": r.path, "Backends": addrs, "HealthPage": healthPage, "Fall": cmp.Or(os.Getenv("HAPROXY_FALL"), "3"),
 	}))
 	return []string{haproxy, "-db", "-f", file.Name()}
 }

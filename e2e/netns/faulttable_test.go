@@ -23,6 +23,7 @@ type faultRow struct {
 	servers    int           // how many the proxy gets; the last is the victim
 	healthPage string        // what the proxy checks in place of the Bayeux endpoint
 	kills      bool          // the victim's clients must lose their sessions; otherwise nobody should
+	isOnTomcat bool
 	cause      func(*faultRun)
 }
 
@@ -58,6 +59,10 @@ var faultRows = []faultRow{
 		r.iptables("-A INPUT -i eth0 -p tcp --sport " + port + " -j DROP")
 		r.victim().Kill()
 	}},
+	{name: "undeployed", lasts: 9 * time.Second, servers: 3, kills: true, isOnTomcat: true, cause: func(r *faultRun) {
+		r.Cleanup(r.victim().Kill)
+		r.must(r.victim().Send("undeploy"))
+	}},
 	{name: "slow-logins", lasts: 20 * time.Second, servers: 3, kills: true, cause: func(r *faultRun) {
 		r.sicken("LOGINS_SLOW", r.servers[:2]...)
 		r.victim().Kill()
@@ -85,6 +90,9 @@ func TestFaultTable(t *testing.T) {
 			for i := range proxies {
 				proxy := proxies[(i+round)%len(proxies)]
 				site.startServers()
+				if row.isOnTomcat {
+					site.startTomcats()
+				}
 				t.Run(fmt.Sprintf("%s/%s/%d", row.name, proxy, round+1), func(t *testing.T) {
 					key, report := [2]string{row.name, proxy}, site.run(t, row, proxy)
 					results[key] = append(results[key], report)

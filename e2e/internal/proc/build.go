@@ -14,10 +14,11 @@ import (
 
 // programs are ours; each is built at its first use.
 var programs = map[string]func() error{
-	"balancer": sync.OnceValue(func() error { return build("balancer", "./cmd/balancer") }),
-	"comet":    sync.OnceValue(func() error { return build("comet", "./cmd/comet") }),
-	"bare":     sync.OnceValue(func() error { return build("bare", "./e2e/internal/bare") }),
-	"backend":  sync.OnceValue(func() error { return build("backend", "./e2e/internal/rig/backend") }),
+	"balancer":   sync.OnceValue(func() error { return build("balancer", "./cmd/balancer") }),
+	"comet":      sync.OnceValue(func() error { return build("comet", "./cmd/comet") }),
+	"bare":       sync.OnceValue(func() error { return build("bare", "./e2e/internal/bare") }),
+	"backend":    sync.OnceValue(func() error { return build("backend", "./e2e/internal/rig/backend") }),
+	"faultcrowd": sync.OnceValue(func() error { return build("faultcrowd", "./e2e/internal/faultcrowd") }),
 }
 
 // Prebuilt is a folder with programs to start instead of building them. Tests that look at a release set it before
@@ -54,7 +55,7 @@ func Main(m *testing.M) {
 }
 
 // Program returns the path of one of our programs, "balancer", "comet", "bare" (with
-// which the comet is compared) or "backend" (which stands behind the balancer and others when they are
+// which the comet is compared), "faultcrowd" or "backend" (which stands behind the balancer and others when they are
 // compared), built once for all tests, with the race detector when they have it.
 func Program(tb testing.TB, name string) string {
 	tb.Helper()

@@ -95,9 +95,9 @@ func (c *client) awaitMessage() (owed int) {
 	return c.room.countReceivedBetween(since+transitMargin, c.run.now()-max(transitMargin, c.run.cfg.Late))
 }
 
-// listenForMessage returns when a message has arrived, or with the reason for which none can.
+// listenForMessage returns when a message has arrived, or with the reason for which none can. An arrival that stays listens on.
 func (c *client) listenForMessage() (failed *failure) {
-	for isConnectDue := true; failed == nil && !c.hasHeard; {
+	for isConnectDue := true; failed == nil && (!c.hasHeard || c.run.cfg.ArrivalsStay); {
 		if isConnectDue {
 			failed = c.sendNextConnect()
 		}

@@ -14,6 +14,8 @@ import java.util.regex.Pattern;
 public final class Main {
     /** Closes the listening socket, as the first step of a graceful stop. Only Tomcat's container sets it. */
     static volatile Runnable stopListening;
+    /** Removes the application, and leaves the container running. Only Tomcat's container sets it. */
+    static volatile Runnable undeploy;
 
     public static void main(String[] args) throws Exception {
         Path www = Path.of("www").toAbsolutePath();
@@ -26,6 +28,8 @@ public final class Main {
         for (String line = in.readLine(); ; line = in.readLine()) {
             if ("stop-listening".equals(line)) {
                 stopListening.run();
+            } else if ("undeploy".equals(line)) {
+                undeploy.run();
             } else if ("finish".equals(line)) {
                 UserServlet.FINISH.release();
             } else {

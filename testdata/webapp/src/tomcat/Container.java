@@ -26,6 +26,7 @@ final class Container {
         Tomcat.addServlet(context, "default", new DefaultServlet()).addMapping("/");
         Tomcat.addDefaultMimeTypeMappings(context);
         context.addWelcomeFile("index.html");
+        Main.undeploy = () -> tomcat.getHost().removeChild(context);
         tomcat.start();
         return tomcat::stop;
     }
