@@ -63,6 +63,34 @@ func TestHideRemovesAValueThatIsEscapedToASCII(t *testing.T) {
 	}
 }
 
+func TestLongValuesAndWordsAreHiddenEverywhere(t *testing.T) {
+	t.Parallel()
+	template := mustParse(t, `{"a":"Bearer Zq8vK2mX","b":"ann:sesame99","c":"ü/b+c d~e","d":"account{n}"}`)
+	for text, want := range map[string]string{
+		"bad Bearer Zq8vK2mX":         "bad xxxxx",
+		"Zq8vK2mX is no Bearer token": "xxxxx is no Bearer token",
+		"token%3DZq8vK2mX":            "token%3Dxxxxx",
+		"mysql -psesame99":            "mysql -pxxxxx",
+		"%C3%BC%2Fb%2Bc+d%7Ee":        "xxxxx",
+		"%c3%bc/b%2bc%20d~e":          "xxxxx",
+		"account12":                   "xxxxx",
+	} {
+		if all, long := template.Hide(text), template.HideLong(text); all != want || long != want {
+			t.Errorf("%s: got %q from Hide and %q from HideLong, want %q", text, all, long, want)
+		}
+	}
+}
+
+func TestHideLongLeavesShortValues(t *testing.T) {
+	t.Parallel()
+	const text = "after 1.00 s: restart web-1 süßsüß"
+	for _, fields := range []string{"", `{"a":"1","b":"restart","c":"web-{n}","d":"süßsüß"}`} {
+		if got := mustParse(t, fields).HideLong(text); got != text {
+			t.Errorf("%s: got %q, want %q", fields, got, text)
+		}
+	}
+}
+
 func FuzzFields(f *testing.F) {
 	f.Add(`{"user":"u{n}","ext":{"a":[{n},null]}}`)
 	f.Fuzz(func(t *testing.T, text string) {
