@@ -50,8 +50,8 @@ func healthCommand() cli.Command {
 				}
 				err := checkHealth(ctx, call.Args[0], &flags)
 				if wantsToken(err) && !flags.hasCredentials(call.Args[0]) {
-					fmt.Fprintf(call.Stdout, "The server responds, but refuses clients without a token or a login. Set "+
-						"HALLEY_TOKEN to check a whole session; %s.\n", flags.adviseLogin())
+					notice := crowd.Reword(err, "The server responds, but refuses clients without a token or a login, so no whole session was checked")
+					fmt.Fprintf(call.Stdout, "%v.\n", flags.explainError(call.Args[0], notice))
 					return nil
 				}
 				return flags.explainError(call.Args[0], err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/files/charset"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -153,7 +154,7 @@ func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bay
 			work.finish(err)
 			return
 		}
-		last = err
+		last = crowd.RealCause(last, err)
 		waits.onRetry(err)
 	}
 	c, err := flags.client.newClient(ctx, cfg, nil, 1)
@@ -174,5 +175,5 @@ func explainRefusal(err error, channel string) error {
 	if !strings.HasPrefix(channel, "/") {
 		text += " (channels begin with /)"
 	}
-	return errors.New(text)
+	return crowd.Reword(err, text)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 // lineSession publishes lines as a Bayeux client.
@@ -34,7 +35,8 @@ func openLineSession(ctx context.Context, flags *toolFlags, url string) (s *line
 	cfg.MaxNetworkDelay = flags.timeout
 	cfg.BackoffMin = repeatPause // A single client makes no herd, and its pauses delay all lines.
 	cfg.BackoffMax = time.Second
-	cfg.OnRetry = func(err error) { s.lastFailure.Store(&err) }
+	cfg.OnHandshake = func(client.Reply) { s.lastFailure.Store(&client.ErrNoSession) } // An old refusal must not explain a later outage.
+	cfg.OnRetry = func(err error) { s.lastFailure.Store(new(crowd.RealCause(*s.lastFailure.Load(), err))) }
 	s.client, err = flags.client.newClient(ctx, cfg, nil, 1)
 	if err != nil {
 		end(nil)

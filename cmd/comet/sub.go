@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
 )
@@ -106,7 +107,7 @@ func runSub(ctx context.Context, flags *toolFlags, options subOptions, url strin
 			stop(err)
 			return
 		}
-		s.lastErr = err
+		s.lastErr = crowd.RealCause(s.lastErr, err)
 		waits.onRetry(err)
 	}
 	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.printMessage, s.warnOfGap
@@ -129,7 +130,7 @@ func runSub(ctx context.Context, flags *toolFlags, options subOptions, url strin
 	if cause := context.Cause(running); err == nil && ctx.Err() == nil && cause != nil {
 		err = cause
 	}
-	if s.watch && isDenial(err) {
+	if s.watch && crowd.IsDenial(err) {
 		return errWatchDenied
 	}
 	return flags.client.explainError(url, err)
@@ -143,7 +144,7 @@ func (s *subscriber) subscribe() {
 	}
 	replies, err := s.client.Batch(s.ctx, []client.Request{client.SubscribeRequest(s.channels...)})
 	if err != nil {
-		s.lastErr = err
+		s.lastErr = crowd.RealCause(s.lastErr, err)
 		return
 	}
 	if err := replies[0].Err(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/metafields"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
@@ -59,7 +60,7 @@ type retryNotice struct {
 func (r *retryNotice) onRetry(err error) {
 	if !r.told {
 		r.told = true
-		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(r.fields.Hide(err.Error())))
+		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(crowd.HideFields(err, r.fields).Error()))
 	}
 }
 

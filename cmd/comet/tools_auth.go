@@ -13,10 +13,8 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/crowd"
-	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/metafields"
 	"github.com/halleycomet/halley/internal/net/testhook"
@@ -162,23 +160,15 @@ func addHeader(header http.Header, line string) error {
 	return nil
 }
 
-// concealedError is an error whose text lacks the values of --fields.
-type concealedError struct {
-	cause  error
-	fields *metafields.Template
-}
-
-func (e concealedError) Error() string { return e.fields.Hide(e.cause.Error()) }
-func (e concealedError) Unwrap() error { return e.cause }
-
-// explainError adds the likely cure to the error of a tool that a server has turned away.
+// explainError adds the likely cure to the error of a tool that a server has turned away, and hides the values of --fields.
+// All tools get their hints about logins from here.
 func (f *clientFlags) explainError(address string, err error) error {
 	if err == nil {
 		return nil
 	}
-	err = f.explainDenial(address, concealedError{cmp.Or(redirectError(address, err), err), f.fields})
+	err = f.explainDenial(address, crowd.HideFields(cmp.Or(redirectError(address, err), err), f.fields))
 	hasOtherCredentials := f.fields == nil && f.hasCredentials(address)
-	if isRefusedInBayeux(err) && !hasOtherCredentials {
+	if crowd.MayNeedFields(err) && !hasOtherCredentials {
 		return fmt.Errorf("%w; %s", err, crowd.FieldsAdvice)
 	}
 	return err
@@ -191,7 +181,7 @@ func (f *clientFlags) explainDenial(address string, err error) error {
 		origin = "; a comet takes a cookie only with --header 'Origin: SITE'"
 	}
 	switch {
-	case !isDenial(err):
+	case !crowd.IsDenial(err):
 		return err
 	case len(f.login) > 0:
 		return fmt.Errorf("%w; check the user and password of --login, that --login fetches a page with any CSRF token before and after the form, "+
@@ -203,37 +193,11 @@ func (f *clientFlags) explainDenial(address string, err error) error {
 	case f.hasCredentials(address):
 		return err
 	}
-	return fmt.Errorf("%w; if the server wants a token, set HALLEY_TOKEN; %s", err, f.adviseLogin())
-}
-
-func (f *clientFlags) adviseLogin() string {
-	const advice = "for a login in a session, use --header 'Cookie: NAME=VALUE'"
+	advice := "if the server wants a token, set HALLEY_TOKEN; for a login in a session, use --header 'Cookie: NAME=VALUE'"
 	if f.takesLogin {
-		return advice + " or --login"
+		advice += " or --login"
 	}
-	return advice
-}
-
-// isRefusedInBayeux reports whether a handshake or a subscribe has got the code with which servers refuse credentials.
-func isRefusedInBayeux(err error) bool {
-	var reason string
-	if reply, ok := errors.AsType[*client.ReplyError](err); ok && bayeux.KindOf(reply.Channel) == bayeux.Meta {
-		reason = reply.Text
-	} else if reply, ok := errors.AsType[*crowd.RefusedError](err); ok {
-		reason = reply.Reason
-	}
-	return strings.HasPrefix(reason, "401:") || strings.HasPrefix(reason, "403:")
-}
-
-// isDenial is [crowd.IsDenial] for the errors of all tools.
-func isDenial(err error) bool {
-	if status, ok := errors.AsType[*client.StatusError](err); ok {
-		return crowd.IsDenial(crowd.StatusError(status.Status))
-	}
-	if refused, ok := errors.AsType[*client.ReplyError](err); ok {
-		return refused.Channel == bayeux.MetaHandshake && errors.Is(err, client.ErrAdvisedNone)
-	}
-	return crowd.IsDenial(err) || errors.Is(err, chaos.ErrDenied)
+	return fmt.Errorf("%w; %s", err, advice)
 }
 
 // hasCredentials reports whether there is a token, fields, a login, a user in the URL, or a header that might stand for one.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -14,32 +15,41 @@ import (
 const FallbackNotice = "The server does not accept WebSockets, so all clients use long-polling."
 
 // OffersOnlyLongPolling reports whether a WebSocket upgrade fails both before and after a successful handshake over HTTP.
-// Real clients fall back to long-polling then. Any other failure is left for the run to report.
+// Real clients fall back to long-polling then. A handshake that lacks only the right credentials counts too, so that the run
+// reports that refusal and not the upgrade. Any other failure is left for the run to report.
 func (d *Dialer) OffersOnlyLongPolling(ctx context.Context, login Login, fields *metafields.Template) bool {
 	cookies := &Jar{}
-	if d.LogIn(ctx, login, 1, 0, cookies) != nil || !d.upgradeFails(ctx, cookies) {
+	if d.LogIn(ctx, login, 1, 0, cookies) != nil || d.upgradeFailure(ctx, cookies) == nil {
 		return false
 	}
 	var s Session
 	s.Init(probeClient{d.timeout}, Options{Fields: fields, User: 1})
 	defer context.AfterFunc(ctx, s.Interrupt)()
 	defer s.HangUp()
-	if s.Dial(ctx, d, LongPolling, 0, cookies) != nil || s.Handshake() != nil {
+	if s.Dial(ctx, d, LongPolling, 0, cookies) != nil {
+		return false
+	}
+	handshakeErr := s.Handshake()
+	lacksCredentials := IsDenial(handshakeErr) || MayNeedFields(handshakeErr)
+	if handshakeErr != nil && !lacksCredentials {
 		return false
 	}
 	s.Disconnect(ctx, d.timeout)
-	return d.upgradeFails(ctx, cookies) // the server may have been starting at first
+	upgradeErr := d.upgradeFailure(ctx, cookies) // The server may have been starting at first.
+	refusesBothTransports := lacksCredentials && (IsDenial(upgradeErr) || StatusOf(upgradeErr) == http.StatusServiceUnavailable)
+	return upgradeErr != nil && !refusesBothTransports
 }
 
-// upgradeFails reports whether the server can be reached, but opens no WebSocket.
-func (d *Dialer) upgradeFails(ctx context.Context, cookies *Jar) bool {
+// upgradeFailure returns why the server opens no WebSocket. It returns nil if the server opens one, or cannot be reached.
+func (d *Dialer) upgradeFailure(ctx context.Context, cookies *Jar) error {
 	link, err := d.openSocket(ctx, 0, cookies)
 	if err == nil {
 		link.Close()
-		return false
 	}
-	failed, ok := errors.AsType[*net.OpError](err)
-	return !ok || failed.Op != "dial"
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return nil
+	}
+	return err
 }
 
 // probeClient is a [Client] that ignores what it receives.

@@ -14,8 +14,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"github.com/halleycomet/halley/bayeux"
 )
 
 // Login is the requests that log a user in, in their order. Each is a path, for a GET, or a path, a space and a form or
@@ -159,28 +157,4 @@ func cutParameters(address string) string {
 		return address[:i]
 	}
 	return address
-}
-
-// IsDenial reports whether err is how servers turn away a client that is not logged in.
-func IsDenial(err error) bool {
-	if moved, ok := errors.AsType[RedirectError](err); ok {
-		return moved.leadsToLogin()
-	}
-	if refused, ok := errors.AsType[*RefusedError](err); ok {
-		request, ok := errors.AsType[*RequestError](err)
-		return ok && request.Channel == bayeux.MetaHandshake && refused.Reconnect == bayeux.ReconnectNone
-	}
-	status := StatusOf(err)
-	return status == http.StatusUnauthorized || status == http.StatusForbidden
-}
-
-// StatusOf returns the HTTP status with which a request or an upgrade has failed, or 0.
-func StatusOf(err error) int {
-	if upgrade, ok := errors.AsType[UpgradeError](err); ok {
-		return upgrade.Code
-	}
-	if status, ok := errors.AsType[StatusError](err); ok {
-		return int(status)
-	}
-	return 0
 }

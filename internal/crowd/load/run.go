@@ -177,7 +177,7 @@ func (r *run) readMemory(into *int64) (err error) {
 
 // countLostClient counts a client that failed to connect or dropped out.
 func (r *run) countLostClient(err error) {
-	reason := r.cfg.Fields.Hide(crowd.ErrorText(err))
+	reason := crowd.ErrorText(crowd.HideFields(err, r.cfg.Fields))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gone[reason]++

@@ -29,8 +29,7 @@ func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) e
 		})
 	}
 	var next, in, out atomic.Int64
-	var first error
-	var told sync.Once
+	var cause error // The workers hold r.mu to change it.
 	sessions := make([]*client, r.cfg.Clients)
 	var workers sync.WaitGroup
 	for range min(r.cfg.AtOnce, r.cfg.Clients) {
@@ -38,7 +37,9 @@ func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) e
 			for i := int(next.Add(1)) - 1; i < r.cfg.Clients && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
 				s, err := r.openClient(ctx, i, r.rooms[i%len(r.rooms)])
 				if err != nil {
-					told.Do(func() { first = err })
+					r.mu.Lock()
+					cause = crowd.RealCause(cause, err)
+					r.mu.Unlock()
 					r.countLostClient(err)
 					// Give up early if no client can connect.
 					if out.Add(1) >= int64(r.cfg.AtOnce) && in.Load() == 0 {
@@ -62,11 +63,11 @@ func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) e
 			r.clients = append(r.clients, s)
 		}
 	}
-	if len(r.clients) == 0 && crowd.IsRefusedSubscribe(first) {
-		return fmt.Errorf("no client could connect: %w; %s", first, crowd.ChannelAdvice)
+	if len(r.clients) == 0 && crowd.IsRefusedSubscribe(cause) {
+		return fmt.Errorf("no client could connect: %w; %s", cause, crowd.ChannelAdvice)
 	}
 	if len(r.clients) == 0 {
-		return fmt.Errorf("no client could connect: %w", first)
+		return fmt.Errorf("no client could connect: %w", cause)
 	}
 	return r.connectFrozenClients(ctx)
 }
