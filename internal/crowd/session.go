@@ -47,6 +47,7 @@ type Session struct {
 	imitation Imitation
 
 	keepAdvice  bool
+	keepID      bool
 	interrupted bool // guarded by mu
 }
 
@@ -56,6 +57,8 @@ type Options struct {
 	Ack bool
 	// KeepAdvice keeps the fields that a new advice omits. Otherwise they revert to their defaults.
 	KeepAdvice bool
+	// KeepID sends the former session's clientId in a handshake, as CometD's Java client does.
+	KeepID bool
 	// Resume, if set, makes the client continue durable channels where it left off, and is told of gaps. What the client
 	// has had does not reach [Client.Received] again.
 	Resume func(resume.Gap)
@@ -69,6 +72,7 @@ type Options struct {
 // Init prepares a session, which is part of its client in order to save memory.
 func (s *Session) Init(c Client, o Options) {
 	s.client, s.Advice, s.keepAdvice, s.ext.wantAck = c, defaultAdvice, o.KeepAdvice, o.Ack || o.Imitation == ConnectByBatch
+	s.keepID = o.KeepID
 	s.imitation = o.Imitation
 	s.fields = o.Fields
 	s.user = o.User
@@ -98,8 +102,15 @@ func (s *Session) setLink(l Link) {
 
 // Handshake begins a new session.
 func (s *Session) Handshake() error {
-	s.ID = ""
-	reply, err := s.roundTrip("1", bayeux.MetaHandshake, `"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"]`, s.transport())
+	if !s.keepID {
+		s.ID = ""
+	}
+	formerID := ""
+	if s.ID != "" {
+		formerID = `,"clientId":"` + s.ID + `"`
+	}
+	const fields = `"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"]%s`
+	reply, err := s.roundTrip("1", bayeux.MetaHandshake, fields, s.transport(), formerID)
 	if err != nil {
 		return err
 	}
@@ -151,6 +162,17 @@ func (s *Session) SendHeldConnect(ctx context.Context, interval time.Duration) e
 	s.setReplyDeadline(s.Advice.Timeout)
 	s.held.Store(true)
 	return l.Send(request)
+}
+
+// RepeatHeldConnect sends the connect of SendHeldConnect again after a failure, and waits for the next response or frame.
+// A WebSocket may deliver messages first, and then the connect is still held.
+func (s *Session) RepeatHeldConnect(ctx context.Context) (isStillHeld bool, _ error) {
+	if err := s.SendHeldConnect(ctx, 0); err != nil {
+		return false, err
+	}
+	f := s.receiveFrame()
+	connected, err := s.Handle(f.text, f.err)
+	return !connected && err == nil, err
 }
 
 // Held reports whether the connect of SendHeldConnect waits for its answer. Any goroutine may call it.

@@ -92,6 +92,11 @@ func (c *client) awaitMessage() (owed int) {
 	if c.hasHeard {
 		return 0
 	}
+	return c.countOwedSince(since)
+}
+
+// countOwedSince returns how many messages should by now have reached a client that has been listening since a moment.
+func (c *client) countOwedSince(since time.Duration) int {
 	return c.room.countReceivedBetween(since+transitMargin, c.run.now()-max(transitMargin, c.run.cfg.Late))
 }
 

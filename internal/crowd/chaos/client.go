@@ -34,19 +34,21 @@ type client struct {
 	hasHeard      bool // an arrival has received a message of its room
 	denied        bool // it was turned away before it had been connected
 	subscribed    bool // in this session
+	established   bool // a connect of this session has succeeded
+	isStillHeld   bool // it came back with a connect that the server has not answered yet
 	everConnected bool // it has been connected once
 	// While it is away:
 	away          bool
 	awaySince     time.Duration
 	hitIn         *window       // the last window in which it was hit
 	formerSession string        // its previous session
-	connectSentAt time.Duration // when it sent a connect with timeout 0 that is still unanswered
+	connectSentAt time.Duration // when it sent a connect after which it has received nothing
 }
 
 func (c *client) behaviour() Kind { return c.run.tally.kinds[c.kind] }
 
 func (k Kind) sessionOptions() crowd.Options {
-	return crowd.Options{Ack: k.Ack, KeepAdvice: k.Like == LikeFaye}
+	return crowd.Options{Ack: k.Ack, KeepAdvice: k.Like == LikeFaye, KeepID: k.Like == LikeJava}
 }
 
 // receiveLoop is the client's goroutine. It spends nearly all its time in Receive, which is called directly from
@@ -80,7 +82,9 @@ func (c *client) connectWithRetries() bool {
 		if c.failure != nil {
 			continue
 		}
-		c.markConnected(c.run.now())
+		if c.away || !c.everConnected { // repeatConnect has already marked its client.
+			c.markConnected(c.run.now())
+		}
 		c.failure = c.sendNextConnect()
 		if c.failure == nil {
 			return true

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -102,4 +104,19 @@ func TestLoginThatNeverWorksEndsTheRun(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestOnlyJavaNamesItsFormerSessionInAHandshake(t *testing.T) {
+	for like, want := range map[Like][]string{LikeJava: {"", "s"}, LikeJavaScript: {"", ""}, LikeFaye: {"", ""}} {
+		testenv.Run(t, func(t *testing.T) {
+			var got []string
+			c := newLoneClient(t, Kind{Transport: crowd.LongPolling, Like: like}, func(m *bayeux.Message) string {
+				got = append(got, m.ClientID)
+				return successful(m, "")
+			})
+			if err := errors.Join(c.Handshake(), c.Handshake()); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s: got the clientIds %q and the error %v, want %q", like, got, err, want)
+			}
+		})
+	}
 }
