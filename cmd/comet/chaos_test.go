@@ -153,6 +153,9 @@ func TestChaosOfWrongUsage(t *testing.T) {
 			{[]string{"--at", "-5s", "true", "http://x/"}, 2, []string{"--at: -5s is before publishing begins"}},
 			{[]string{"--expect", "mist=0,back.p99<5", "http://x/"}, 2, []string{`--expect: "mist=0": unknown value "mist"`, `"5" is not a time like 500ms`}},
 			{[]string{"--channel", "/meta/x", "--arrivals", "-1", "http://x/"}, 2, []string{`--channel: "/meta/x" is not a broadcast`, "--arrivals: -1"}},
+			{[]string{"--subscribe-with", " ", "--channel", "/a", "http://x/"}, 2, []string{"the command is empty", "only works with --publish-with", "--rooms 1"}},
+			{[]string{"--subscribe-with", "cat", "--rooms", "1", "--clients", "0", "--expect", "hit>0", "http://x/"}, 2, []string{
+				"without a wildcard", `"hit>0" means nothing with --clients 0`}},
 			{[]string{"--report", "/no/such/folder/x.html", "http://x/"}, 2, []string{"--report"}},
 			{[]string{"--clients", "500000", "http://127.0.0.1:1/"}, 1, []string{"open files", "ulimit -n"}},
 		} {

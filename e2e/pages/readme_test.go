@@ -79,8 +79,8 @@ func TestTryHalley(t *testing.T) {
 func TestFailoverOfAGuardedService(t *testing.T) {
 	proc.Repeats(t, "TestGuardedComets of package chaos")
 	proc.NeedMachine(t)
-	a := &application{page: open(t, "failover.md", "85"), env: []string{"HALLEY_API_TOKEN=" + strings.Repeat("t", 32)}}
-	blocks := a.blocks("## Test a guarded service")
+	a := &application{page: open(t, "reference/tools.md", "85"), env: []string{"HALLEY_API_TOKEN=" + strings.Repeat("t", 32)}}
+	blocks := a.blocks("## Rules for --publish-with")
 	start := strings.NewReplacer("victim=$!", "true", "balancer --listen", "balancer --admin 127.0.0.1:9090 --listen").Replace(blocks[0])
 	victim := a.doBlocks([]string{start})[0]
 	a.awaitTwoServers()

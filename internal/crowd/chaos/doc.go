@@ -23,6 +23,9 @@
 // With [Config.PublishWith], a command takes the place of all publishers, and each line that it is given counts as taken
 // (run_command.go).
 //
+// Each command of [Config.SubscribeWith] is a real client, of which only the output is known (real_client.go). The other clients are
+// called imitations then. Probes must pass through all commands before the clock starts (run_trial.go).
+//
 // New clients arrive throughout the run, and are counted apart from the others (arrivals.go).
 //
 // # What is counted
@@ -53,6 +56,6 @@
 // # Goroutines and locks
 //
 // [Run] owns all goroutines: one per client, a second while a client waits to retry over an open socket,
-// one more per publisher, one per arrival, one per fault, and the timers. All have ended when Run returns. There are locks
+// one more per publisher, one per arrival, one per fault, three per command, and the timers. All have ended when Run returns. There are locks
 // for the tally, each session, each publisher and the list of faults. None is held while another is taken.
 package chaos

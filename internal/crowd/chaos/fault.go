@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"time"
 )
 
@@ -80,11 +79,11 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 		killGroup(cmd.Process.Pid)
 		return fmt.Errorf("it was still running %v after the end of publishing and was killed; what it would have restored may still be down", patience)
 	}
-	text := readTail(stderr)
-	if text.errorSuffix() == "" {
-		text = readTail(output)
+	lines := readLastLines(stderr)
+	if len(lines) == 0 {
+		lines = readLastLines(output)
 	}
-	return fmt.Errorf("%w%s", err, text.errorSuffix())
+	return withOutput(err, lines)
 }
 
 // createOutputFiles creates files for a command's stdout and stderr. Pipes would not do: a program that the command
@@ -100,39 +99,11 @@ func createOutputFiles() (output, stderr *os.File, err error) {
 	return output, stderr, nil
 }
 
-// readTail reads the end of a file.
-func readTail(f *os.File) (t tail) {
+// readLastLines reads the end of a file.
+func readLastLines(f *os.File) []string {
+	var t tail
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
 		_, _ = io.Copy(&t, io.NewSectionReader(f, max(0, size-tailSize), tailSize)) // unreadable output is left out
 	}
-	return t
-}
-
-// tail keeps the end of what a command writes.
-type tail struct{ text []byte }
-
-const tailSize = 1000
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.text = append(t.text, p...)
-	if over := len(t.text) - tailSize; over > 0 {
-		t.text = append(t.text[:0], t.text[over:]...)
-	}
-	return len(p), nil
-}
-
-// errorSuffix returns the last two lines as a suffix for an error. The last line alone often just points to the
-// help.
-func (t *tail) errorSuffix() string {
-	var lines []string
-	for line := range strings.Lines(string(t.text)) {
-		line = strings.TrimSpace(line)
-		if line != "" {
-			lines = append(lines, line)
-		}
-	}
-	if len(lines) == 0 {
-		return ""
-	}
-	return ": " + strings.Join(lines[max(0, len(lines)-2):], " / ")
+	return t.lastLines(briefLines)
 }

@@ -248,7 +248,7 @@ func (c *Compose) runDocker(ctx context.Context, args ...string) (string, error)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("docker %s: %w%s", args[0], err, stderr.errorSuffix())
+		return "", fmt.Errorf("docker %s: %w", args[0], withOutput(err, stderr.lastLines(briefLines)))
 	}
 	return string(out), nil
 }

@@ -16,3 +16,5 @@ func killGroup(leader int) {
 		_ = p.Kill() // It may have ended.
 	}
 }
+
+func terminateGroup(leader int) { killGroup(leader) }

@@ -10,3 +10,6 @@ func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgi
 
 // killGroup kills the process group of a command that was started with ownProcessGroup.
 func killGroup(leader int) { _ = syscall.Kill(-leader, syscall.SIGKILL) } // there may be nothing left
+
+// terminateGroup asks such a group to end.
+func terminateGroup(leader int) { _ = syscall.Kill(-leader, syscall.SIGTERM) } // There may be nothing left.

@@ -155,3 +155,16 @@ func TestLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestPageSaysWhetherTheExpectationsPassed(t *testing.T) {
+	t.Parallel()
+	for condition, want := range map[string]string{"missed=10": "The expectations passed", "missed=0": "The expectations failed", "missed=1": "but missed is 10"} {
+		r := sample()
+		r.Faults = nil
+		r.Expectations = mustExpect(t, condition)
+		var page strings.Builder
+		if err := r.WriteHTML(&page); err != nil || !strings.Contains(page.String(), want) {
+			t.Errorf("%s: got the error %v, and no %q", condition, err, want)
+		}
+	}
+}

@@ -85,7 +85,7 @@ func TestAwaitQuiet(t *testing.T) {
 				c.change(a)
 				done := make(chan struct{})
 				close(done)
-				a.run.awaitQuiet(30*s, func() {}, done)
+				a.run.awaitQuiet(30*s, func() {}, done, a.run.hasUndelivered)
 				if took := a.run.now(); took < c.want || took > c.want+100*time.Millisecond {
 					t.Errorf("%v, want %v", took, c.want)
 				}
@@ -117,7 +117,7 @@ func TestPublishersThatAreNotDone(t *testing.T) {
 		a.run.cfg.Settle = 2 * time.Second
 		a.run.tally.addConnected(1, 0)
 		done := make(chan struct{})
-		a.run.awaitQuiet(30*time.Second, func() { close(done) }, done)
+		a.run.awaitQuiet(30*time.Second, func() { close(done) }, done, a.run.hasUndelivered)
 		if took := a.run.now(); took < 32*time.Second || took > 32100*time.Millisecond {
 			t.Errorf("%v", took)
 		}

@@ -14,18 +14,18 @@ import (
 // indiscreet is a fault that has a secret in its description and in its error.
 type indiscreet struct{}
 
-func (indiscreet) String() string { return "restart hush" }
+func (indiscreet) String() string { return "restart web-1 hushhush" }
 
 func (a indiscreet) Do(_ context.Context, begun func(string)) error {
 	begun(a.String())
-	return errors.New("refused hush")
+	return withOutput(errors.New("exit status 1"), []string{"refused 1 hushhush"})
 }
 
 func TestFieldsAreHiddenInFaultsAndInTheLog(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		cfg := quickConfig(crowdtest.New(t).URL)
-		cfg.Fields, _ = metafields.Parse(`{"key":"hush"}`)
+		cfg.Fields, _ = metafields.Parse(`{"key":"Bearer hushhush","tenant":"1"}`)
 		cfg.Plan = []Planned{{Act: indiscreet{}}}
 		cfg.Log = func(line string) {
 			if strings.Contains(line, "hush") {
@@ -36,7 +36,7 @@ func TestFieldsAreHiddenInFaultsAndInTheLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(r.Faults) != 1 || r.Faults[0].What != "restart xxxxx" || r.Faults[0].Error != "refused xxxxx" {
+		if len(r.Faults) != 1 || r.Faults[0].What != "restart web-1 xxxxx" || r.Faults[0].Error != "exit status 1: refused xxxxx xxxxx" {
 			t.Errorf("got %+v, want one fault without the secret", r.Faults)
 		}
 	})

@@ -39,7 +39,7 @@ func (c *client) countSilenceInWindow() {
 	}
 }
 
-// finishSilences adds each client's longest silence to total, and returns how many clients were still waiting. Their last
+// finishSilences adds each client's longest silence to total, and returns how many imitations were still waiting. Their last
 // silence counts until publishing ended, since nothing was due afterwards. All clients have ended.
 func (r *run) finishSilences(total *window, end time.Duration) (stalled int) {
 	for _, c := range r.clients {
@@ -50,7 +50,7 @@ func (r *run) finishSilences(total *window, end time.Duration) (stalled int) {
 		if overdue > 0 {
 			c.endSilence(end)
 		}
-		if overdue > stalledAfter {
+		if overdue > stalledAfter && !c.behaviour().IsReal() {
 			stalled++
 		}
 		c.countSilenceInWindow()
