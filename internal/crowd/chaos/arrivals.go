@@ -58,7 +58,7 @@ func (r *run) runArrivals(publishing, trying context.Context, zero time.Duration
 		}
 		c := &client{
 			isArrival: true, number: regulars + n%(crowd.MaxClients-regulars),
-			kind: n % len(r.tally.kinds), room: r.rooms[n%len(r.rooms)],
+			kind: n % r.imitatedKinds(), room: r.rooms[n%len(r.rooms)],
 		}
 		r.arriving.Add(1)
 		all.Go(func() { r.arrive(trying, c) })
