@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -66,7 +67,6 @@ type assessment struct {
 	failsChecks      bool
 	failsAppRequests bool
 	isUnresponsive   bool // the latest check of its Bayeux endpoint got no response
-	refusesChecks    bool // see [Comet.hasBegunToRefuseChecks]
 	isAvoided        bool
 	// failedAddress is the one address whose clients keep failing here, if hasFailedAddress is set. Whether that is their
 	// fault or the server's is not known yet, so only their new sessions go elsewhere.
@@ -103,7 +103,6 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	}
 	a.failsChecks = c.health.Symptom != healthcheck.NoSymptom
 	a.isUnresponsive = c.health.Endpoint.LacksResponse()
-	a.refusesChecks = c.hasBegunToRefuseChecks()
 	a.isAvoided = c.cond.Avoided
 	a.failedAddress = failures.address
 	a.hasFailedAddress = failures.isOfOneAddress && !c.cond.Avoided
@@ -194,7 +193,7 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, appRequests 
 		byChecks = gradeServing
 	}
 	switch bayeux := &c.traffic[KindBayeux]; {
-	case c.hasBegunToRefuseChecks() && bayeux.hasFailedLast(): // The polls that it held before may still succeed.
+	case c.RefusesChecks() && bayeux.hasFailedLast(): // The polls that it held before may still succeed.
 		sessions = gradeErrors
 	case bayeux.isServed():
 		sessions = gradeServing
@@ -221,10 +220,23 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, appRequests 
 	return sessions, appRequests
 }
 
-// hasBegunToRefuseChecks reports whether the Bayeux endpoint answers the checks with an error, as it does when its application
-// is undeployed. If it has never passed one, the checks are more likely to be misconfigured.
-func (c *Comet) hasBegunToRefuseChecks() bool {
-	return c.health.Endpoint.IsErrorResponse() && c.runs.hasEndpointPassed
+// hasBegunToRefuseChecks reports whether the Bayeux endpoint of c answers the checks with an error, as it does when its application
+// is undeployed. If it has never passed one, or no other endpoint does, the checks are more likely to be at fault. The caller holds mu.
+func (f *Fleet) hasBegunToRefuseChecks(c *Comet) bool {
+	if !c.health.Endpoint.IsErrorResponse() || !c.runs.hasEndpointPassed {
+		return false
+	}
+	// A status from 500 up may also come from a moment of overload, or from a fault that the other servers are about to notice.
+	mayBeTransient := c.health.Endpoint != healthcheck.WrongResponse && time.Since(c.runs.endpoint.since) < witnessTime
+	if mayBeTransient {
+		return false
+	}
+	for _, other := range f.comets {
+		if other.runs.endpoint.passes {
+			return true
+		}
+	}
+	return false
 }
 
 // isUnfit reports whether the latest check has shown that the server must get no new session, not even as a last resort.

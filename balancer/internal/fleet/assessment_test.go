@@ -229,6 +229,7 @@ func TestLatestUserDecidesOnlyWhereChecksHaveBegunToGetErrors(t *testing.T) {
 	}{
 		"status 404":            {nil, responds(healthcheck.WrongResponse), true},
 		"status 503":            {nil, responds(healthcheck.Unavailable), true},
+		"a shared fault":        {nil, responds(healthcheck.WrongResponse), false},
 		"a timeout":             {nil, errSilent, false},
 		"a redirect":            {nil, responds(healthcheck.Redirect), false},
 		"a failing health page": {nil, errHealthPage, false},
@@ -236,9 +237,12 @@ func TestLatestUserDecidesOnlyWhereChecksHaveBegunToGetErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
-				b := newBench(t, nil, hosts(1)...)
+				b := newBench(t, nil, "http://c0:80", "http://c1:80 weight=0") // The second is no witness, so the first stays in service.
 				b.fails("c0:80", c.atFirst)
 				b.run()
+				if name == "a shared fault" {
+					b.fails("c1:80", c.later)
+				}
 				b.fails("c0:80", c.later)
 				b.after(evidenceTime)
 				server := b.comet("c0:80")
@@ -254,4 +258,24 @@ func TestLatestUserDecidesOnlyWhereChecksHaveBegunToGetErrors(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestServerKeepsItsSessionsThroughBriefServerErrors(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
+		b.after(evidenceTime)
+		busy := b.comet("c0:80")
+		b.fails("c0:80", responds(healthcheck.Unavailable))
+		for !busy.FailsChecks() {
+			b.after(10 * time.Millisecond)
+		}
+		busy.NoteServed(KindBayeux)
+		b.after(time.Millisecond)
+		busy.NoteFailed(KindBayeux)
+		b.after(2500 * time.Millisecond)
+		b.want("c0:80", lifecycle.Suspect)
+		b.after(2 * time.Second)
+		b.want("c0:80", lifecycle.Down)
+	})
 }

@@ -31,7 +31,11 @@ func (o *routeOptions) retryKeyOf(r *RoutingKeys, cookie string) RetryKey {
 	if _, browser, isTagged := sticky.SplitCookie(cookie); isTagged {
 		return RetryKey(rendezvous.Hash(browser))
 	}
-	return RetryKey(o.prefixes.Key(r.IP))
+	address := RetryKey(o.prefixes.Key(r.IP))
+	if r.Upgrade {
+		return address
+	}
+	return address + 1 // A failure over HTTP must not divert the neighbours' WebSockets, which reconnect by address.
 }
 
 // failedClients are those whose handshakes have failed at one server. One may take another's slot, which is rare

@@ -27,10 +27,18 @@ func TestWhoLeavesAServerAfterAFailedHandshake(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		b := startSettled(t, hosts(2))
 		sick := b.fleet.Route(&RoutingKeys{IP: testIP(1)}).Comet
-		cookie := sticky.NewCookie(sick.NameTag)
-		b.endHandshakeOf(RoutingKeys{IP: testIP(1), Cookie: cookie}, sick, HandshakeError)
 		b.endHandshakeOf(RoutingKeys{IP: testIP(1)}, sick, HandshakeTimeout)
+		socket := RoutingKeys{IP: testIP(1), Upgrade: true, Rehandshake: true}
+		if !b.mayReach(socket, sick) {
+			t.Error("a neighbour's failure over HTTP diverts a WebSocket")
+		}
+		b.endHandshakeOf(socket, sick, HandshakeError)
 		b.endHandshakeOf(RoutingKeys{IP: testIP(1), Faye: true}, sick, HandshakeError)
+		cookie := sticky.NewCookie(sick.NameTag)
+		for sick.failedClients.slot(b.fleet.RetryKey(&RoutingKeys{}, cookie)).Load() != nil { // It must not displace the others.
+			cookie = sticky.NewCookie(sick.NameTag)
+		}
+		b.endHandshakeOf(RoutingKeys{IP: testIP(1), Cookie: cookie}, sick, HandshakeError)
 		login := Login{Affinity: sticky.NewCookie(sick.NameTag), HasCookies: true}
 		for name, c := range map[string]struct {
 			keys   RoutingKeys

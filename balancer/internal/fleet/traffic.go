@@ -31,7 +31,7 @@ func (t *traffic) hasFailedLast() bool { return t.hasFailed() && t.failedAt.Load
 
 // RefusesChecks reports whether the server's Bayeux endpoint has begun to answer the checks with an error. Only then is
 // a user's 404 a failure of the server.
-func (c *Comet) RefusesChecks() bool { return c.assessment().refusesChecks }
+func (c *Comet) RefusesChecks() bool { return c.refusesChecks.Load() }
 
 // FailsChecks reports whether the server's latest check has failed. Only then are NoteServed and NoteFailed of use.
 func (c *Comet) FailsChecks() bool { return c.assessment().failsChecks }
