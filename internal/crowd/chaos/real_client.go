@@ -2,10 +2,13 @@ package chaos
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -75,29 +78,37 @@ func (c *realClient) countLine(line []byte) {
 	}
 }
 
-func (c *realClient) hasExited() bool { return c.process.hasExited() }
+// hasExited does not wait for the children that keep the command's output open.
+func (c *realClient) hasExited() bool {
+	return errors.Is(c.process.shell.Signal(syscall.Signal(0)), os.ErrProcessDone)
+}
 
 // isDeaf reports whether the client has printed none of the messages that were due in the last second before end.
 func (c *realClient) isDeaf(end time.Duration) bool {
 	return end-c.counted.room.dueAt(c.top.Load()) > stalledAfter
 }
 
-// awaitsRealClient reports whether one that is deaf may still catch up.
+// awaitsRealClient reports whether one that is deaf may still catch up, or one lacks the last message, which is not late yet.
 func (r *run) awaitsRealClient(end time.Duration) bool {
-	return slices.ContainsFunc(r.realClients, func(c *realClient) bool { return c.isDeaf(end) && !c.hasExited() })
+	return slices.ContainsFunc(r.realClients, func(c *realClient) bool {
+		expectsLastMessage := c.top.Load() < c.counted.room.Published.Load() && r.now() < end+r.cfg.Late
+		return (expectsLastMessage || c.isDeaf(end)) && !c.hasExited()
+	})
 }
 
 // judgeRealClients stops the commands, and reports those that had exited or were deaf when publishing ended.
 func (r *run) judgeRealClients(report *Report, end time.Duration) {
-	for i, c := range r.realClients {
-		if c.hasExited() {
-			report.RealClients[i].Failure = fmt.Sprintf("exited before the end of the run (%v)", c.process.state)
-		}
+	var hadExited []bool
+	for _, c := range r.realClients {
+		hadExited = append(hadExited, c.hasExited())
 	}
 	stoppedAt := r.now()
 	r.stopRealClients()
 	for i, c := range r.realClients {
 		result := &report.RealClients[i]
+		if hadExited[i] {
+			result.Failure = fmt.Sprintf("exited before the end of the run (%v)", c.process.state)
+		}
 		hasOtherCause := result.Failure != "" || report.CommandError != ""
 		if !hasOtherCause && c.isDeaf(end) {
 			result.Failure = c.explainDeafness(stoppedAt)

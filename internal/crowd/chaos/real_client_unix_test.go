@@ -70,7 +70,7 @@ func TestRealClientIsJudgedAtTheEnd(t *testing.T) {
 		{passFirst + "cat >/dev/null", "check that it subscribes again"},
 		{passFirst + `while echo "$line"; do sleep 0.1; done`, "check that it subscribes again"},
 		{passFirst + `while read -r line; do echo "$line"; sleep 0.1; done`, "still printing older ones"},
-		{"cat; exit 0", "exited before the end of the run (exit status 0)"},
+		{"cat; sleep 1; sleep 3600 & exit 0", "exited before the end of the run (exit status 0)"},
 	}
 	var commands []string
 	for _, c := range cases {
@@ -138,10 +138,18 @@ func TestRealClientHasTimeToCleanUp(t *testing.T) {
 	}
 }
 
-// The real client stands for a queue that passes its messages on late.
+func TestRealClientHasTheTimeOfLateForItsLastMessages(t *testing.T) {
+	t.Parallel()
+	r := mustRun(t, realClientsConfig(t, "cat", passFirst+"sleep 0.4; cat"))
+	if r.Total.Missed != 0 {
+		t.Errorf("got %+v, want none missed", r.Total.Deliveries)
+	}
+}
+
+// The command exits at once, and leaves its lines to a queue.
 func TestMessageInAQueueIsNotMissed(t *testing.T) {
 	t.Parallel()
-	r := mustRun(t, realClientsConfig(t, passFirst+`queue=$(cat); sleep 0.3; echo "$queue"`))
+	r := runThrough(t.Context(), t, passFirst+`queue=$(cat); exec 2>&-; (sleep 0.3; echo "$queue") &`, func(*Config) {})
 	if r.Total.Missed != 0 {
 		t.Errorf("got %+v, want none missed", r.Total.Deliveries)
 	}

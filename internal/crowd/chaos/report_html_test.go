@@ -158,7 +158,7 @@ func TestLabels(t *testing.T) {
 
 func TestPageSaysWhetherTheExpectationsPassed(t *testing.T) {
 	t.Parallel()
-	for condition, want := range map[string]string{"missed=10": "The expectations passed", "missed=0": "The expectations failed", "missed=1": "but missed is 10"} {
+	for condition, want := range map[string]string{"missed=10": "The test passed", "missed=0": "The test failed", "missed=1": "but missed is 10"} {
 		r := sample()
 		r.Faults = nil
 		r.Expectations = mustExpect(t, condition)

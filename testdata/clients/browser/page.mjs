@@ -2,6 +2,7 @@
 // This is the script of docs/failover.md, here for the linter and the type checker. A test compares the two.
 import {chromium} from 'playwright-core';
 
+process.stdin.resume().on('end', () => process.exit()); // The input ends if comet chaos is killed.
 const browser = await chromium.launch({executablePath: process.env.CHROMIUM});
 const page = await browser.newPage();
 await page.goto(process.argv[2]); // Log in here, if your page needs that.
