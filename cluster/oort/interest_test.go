@@ -277,8 +277,8 @@ func TestConfirmedIsBounded(t *testing.T) {
 			t.Error("not waited for although it answers again")
 		}
 		answer(t, l)
-		if n := c.counts.late.Load(); n != 1 {
-			t.Errorf("%d counted as late", n)
+		if n := c.counts.late.Load(); n != 3 {
+			t.Errorf("%d counted as late, want the three that did not wait for the answer", n)
 		}
 	})
 }

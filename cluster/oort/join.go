@@ -157,6 +157,7 @@ func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, re
 	if l.session != session || len(replies) != len(batch) {
 		return false
 	}
+	c.countUnconfirmed(l)
 	if l.state == Joined && l.gossip != gossipFailed {
 		l.late = false
 	}

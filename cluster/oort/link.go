@@ -34,40 +34,40 @@ type link struct {
 	lacksOort atomic.Bool
 
 	// Guarded by the cloud's mu.
-	state            State
-	since            time.Time   // when state began
-	downSince        time.Time   // when it was last connected, or was made
-	unjoinedSince    time.Time   // when it was last joined, or was made
-	startedAt        time.Time   // when it began to dial
-	progressAt       time.Time   // when a join with its comet last advanced, while the cloud was starting
-	lastErr          error       // what ended the last attempt
-	warned           lastWarning // the last "not joined" warning
-	static           bool        // the configuration wants it
-	gossip           gossipState
-	tag              string    // the incarnation that gossip named last
-	goodbyeAt        time.Time // when the peer said goodbye; zero: it did not
-	oldJoin          bool      // the peer's last join had no id, as before CometD 3.0.9
-	rejoinDue        bool      // our join is to be sent again; see RepeatJoin
-	rejoinedAt       time.Time // when that was last decided
-	peerID           string    // who answered the last handshake
-	peerURL          string    // and what it calls itself
-	isHalley         bool      // and whether it is one of Halley's comets
-	formerID         string    // peerID of the last session that has ended
-	duplicateOf      *link     // in Duplicate: the link that carries everything
-	session          uint64    // incremented for each session or resumption, to discard stale results
-	subscriptions    map[string]subscription
-	dirty            map[string]struct{} // channels to look at: wanted and subscriptions may differ
-	outbox           outbox              // what components publish at the peer
-	wantsReport      bool                // the peer has durable channels
-	reported         bayeux.RawJSON      // what it was told of the store after the handshake
-	missedSubscribes uint64              // replied to while it was broken; they count as late if its session is resumed
-	late             bool                // nobody waits for it until it answers
-	handshakeSent    time.Time           // when the pending handshake was sent; zero if there is none
-	secretIndex      int                 // which secret the next handshake offers; see identity.withSecret
-	refusals         int                 // handshakes that were refused since the last sign that one may succeed
-	dialNow          bool                // dial at once, no pause
-	cancel           context.CancelFunc  // ends the goroutine; nil: not started
-	cancelClient     context.CancelFunc  // ends the client; nil: there is none
+	state         State
+	since         time.Time   // when state began
+	downSince     time.Time   // when it was last connected, or was made
+	unjoinedSince time.Time   // when it was last joined, or was made
+	startedAt     time.Time   // when it began to dial
+	progressAt    time.Time   // when a join with its comet last advanced, while the cloud was starting
+	lastErr       error       // what ended the last attempt
+	warned        lastWarning // the last "not joined" warning
+	static        bool        // the configuration wants it
+	gossip        gossipState
+	tag           string    // the incarnation that gossip named last
+	goodbyeAt     time.Time // when the peer said goodbye; zero: it did not
+	oldJoin       bool      // the peer's last join had no id, as before CometD 3.0.9
+	rejoinDue     bool      // our join is to be sent again; see RepeatJoin
+	rejoinedAt    time.Time // when that was last decided
+	peerID        string    // who answered the last handshake
+	peerURL       string    // and what it calls itself
+	isHalley      bool      // and whether it is one of Halley's comets
+	formerID      string    // peerID of the last session that has ended
+	duplicateOf   *link     // in Duplicate: the link that carries everything
+	session       uint64    // incremented for each session or resumption, to discard stale results
+	subscriptions map[string]subscription
+	dirty         map[string]struct{} // channels to look at: wanted and subscriptions may differ
+	outbox        outbox              // what components publish at the peer
+	wantsReport   bool                // the peer has durable channels
+	reported      bayeux.RawJSON      // what it was told of the store after the handshake
+	unconfirmed   unconfirmedSubscribes
+	late          bool               // nobody waits for it until it answers
+	handshakeSent time.Time          // when the pending handshake was sent; zero if there is none
+	secretIndex   int                // which secret the next handshake offers; see identity.withSecret
+	refusals      int                // handshakes that were refused since the last sign that one may succeed
+	dialNow       bool               // dial at once, no pause
+	cancel        context.CancelFunc // ends the goroutine; nil: not started
+	cancelClient  context.CancelFunc // ends the client; nil: there is none
 }
 
 func newLink(c *Cloud, url, alias string, now time.Time) *link {
