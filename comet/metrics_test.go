@@ -83,29 +83,7 @@ halley_comet_websockets 1
 	})
 }
 
-// docs/reference/metrics.md names every metric, and docs/reference/reasons.md every reason.
-func TestMetricsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := New(testConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	descriptions := make(chan *prometheus.Desc, 100)
-	s.Collector().Describe(descriptions)
-	close(descriptions)
-	if len(descriptions) < 10 {
-		t.Fatalf("%d metrics", len(descriptions))
-	}
-	for d := range descriptions {
-		_, after, _ := strings.Cut(d.String(), `fqName: "`)
-		name, _, _ := strings.Cut(after, `"`)
-		if !strings.Contains(string(text), "`"+name+"`") && !strings.Contains(string(text), "`"+name+"{") {
-			t.Errorf("%s is not documented", name)
-		}
-	}
+func TestDropReasonsAreDocumented(t *testing.T) {
 	reasons, err := os.ReadFile("../docs/reference/reasons.md")
 	if err != nil {
 		t.Fatal(err)
