@@ -2,6 +2,7 @@ package comet
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,6 +82,34 @@ func TestDelayedSubscribesCountAsBackgroundWork(t *testing.T) {
 		s.endsUpWith(1)
 		if after := s.session(s.id).hasBackgroundWork(); !during || after {
 			t.Errorf("the session had background work during the delay: %t, and after it: %t; want true and false", during, after)
+		}
+	})
+}
+
+// The request's second subscribe holds its reply up, while the first is already refused in the background.
+func TestRefusalFollowsItsEarlyConfirmation(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		judge := func(_ *Session, channel string, m *Message) Decision {
+			switch {
+			case channel == "/slow":
+				time.Sleep(3 * time.Second)
+				return Decision{Allowed: true}
+			case m.Value(turn.Delayed) == nil:
+				return Decision{Error: turn.ErrMissed}
+			}
+			return Decision{}
+		}
+		f := startPrepared(t, func(c *Config) { c.Timeout = time.Minute }, func(s *Server) { s.SetPolicy(strict{subscribe: judge}) })
+		s := turnlessSession{f, f.connected()}
+		poll := f.poll(s.id, "browser")
+		time.Sleep(time.Second)
+		s.send(s.change(bayeux.MetaSubscribe, "/denied") + "," + s.change(bayeux.MetaSubscribe, "/slow"))
+		if len(poll) > 0 {
+			t.Error("the poll was answered before the confirmation")
+		}
+		if got := (<-poll).body; !strings.Contains(got, `"subscription":"/denied"`) {
+			t.Errorf("the poll got %s, want the refusal", got)
 		}
 	})
 }

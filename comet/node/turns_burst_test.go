@@ -30,9 +30,6 @@ func TestFramesThatWaitBehindSubscribesAreRepliedToInTime(t *testing.T) {
 				}
 				defer response.Body.Close()
 				defer conn.Close()
-				conn.WriteMessage(websocket.TextMessage, []byte(ann.subscribe("/rooms/first"))) // This binds the socket to the session.
-				conn.ReadMessage()
-				time.Sleep(time.Second)
 				var frames []byte
 				want := 0
 				for i, size := range sizes {
