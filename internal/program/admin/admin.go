@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 )
 
@@ -153,6 +154,7 @@ func (a *Admin) Serve(ctx context.Context, ln net.Listener) error {
 		MaxHeaderBytes: 16 << 10,
 	}
 	ended := make(chan error, 1)
+	ln = accept.WithRetry(ln, func(error) {}) // The clients' listener warns about a lack of files.
 	go func() { ended <- srv.Serve(ln) }()
 	select {
 	case err := <-ended:
