@@ -143,7 +143,7 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 		p.writeCommandHelp(call.Stdout, cmd)
 		return nil
 	}
-	p.warnUnusedEnvVars(cmd.Name, call, src.warn)
+	p.warnUnusedEnvVars(cmd, call, src.warn)
 	if willHaveLog := cmd.Server && err == nil; !willHaveLog {
 		for _, text := range call.warnings {
 			call.warn(text)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,6 +95,8 @@ type Sister struct {
 	Name string
 	// Variables are the variables that only the sister reads.
 	Variables []string
+	// Secrets are further ones, which cause no warning.
+	Secrets []string
 }
 
 // warningPrinter returns a function that prints warnings to stderr.
@@ -104,29 +107,33 @@ func (p *Program) warningPrinter(command string, call Call) func(string) {
 // composeVariables are variables that docker-compose.yml reads itself.
 var composeVariables = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
 
-// warnUnusedEnvVars warns about variables that look like settings but that the program does not read: those with
-// almost the name of a known one, and settings of its sister. These are not errors, since programs may
-// share the environment.
-func (p *Program) warnUnusedEnvVars(command string, call Call, warn func(string)) {
+// serviceVariable matches the NAME=VALUE that Kubernetes gives each pod for a Service such as halley-store.
+var serviceVariable = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
+
+// warnUnusedEnvVars warns about variables that look like settings but that the program does not read, because one may have been
+// meant to protect a server. These are not errors, since programs may share the environment. A tool should not repeat warnings
+// on every call, so it names only the variables that have almost the name of a known one.
+func (p *Program) warnUnusedEnvVars(cmd Command, call Call, warn func(string)) {
 	if len(call.Environ) == 0 {
 		return
 	}
 	known := p.Variables()
+	expected := slices.Concat(known, composeVariables, p.Sister.Secrets)
+	hasMainSettings := cmd.Name == p.Default || cmd.Name == configCommandName
 	var sisters []string
 	for _, v := range call.Environ {
 		name, value, _ := strings.Cut(v, "=")
 		switch {
-		case value == "" || !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || slices.Contains(composeVariables, name):
+		case value == "", !strings.HasPrefix(name, envPrefix), slices.Contains(expected, name), serviceVariable.MatchString(v):
 		case slices.Contains(p.Sister.Variables, name):
 			sisters = append(sisters, name)
-		default:
-			if near := closestName(name, known); near != "" {
-				warn("unknown variable " + name + "; did you mean " + near + "?")
-			}
+		case closestName(name, known) != "":
+			warn("unknown variable " + name + "; did you mean " + closestName(name, known) + "?")
+		case hasMainSettings, cmd.Server:
+			warn("unknown variable " + name + " is ignored; " + p.Name + " " + p.Default + " --help names the settings")
 		}
 	}
-	// The other commands are tools, which should not repeat this warning on every call.
-	if len(sisters) > 0 && (command == p.Default || command == configCommandName) {
+	if len(sisters) > 0 && hasMainSettings {
 		slices.Sort(sisters)
 		warn(fmt.Sprintf("%s ignores these settings of %s: %s", p.Name, p.Sister.Name, strings.Join(sisters, ", ")))
 	}

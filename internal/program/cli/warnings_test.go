@@ -118,16 +118,21 @@ func TestFileAndVariableAreReadAlike(t *testing.T) {
 }
 
 func TestMisspeltVariables(t *testing.T) {
+	const ignored = " is ignored; balancer serve --help names the settings\n"
 	for _, c := range []struct {
 		environ string
 		args    string
 		want    string // stderr
 	}{
-		{"HALLEY_LISTEN=a HALLEY_OORT_SECRET_FILE= HALLEY_CONFIG= PATH=/bin HALLEY_WHATEVER=1 HALLEY_LISTN=", "", ""},
+		{"HALLEY_LISTEN=a HALLEY_OORT_SECRET_FILE= HALLEY_CONFIG= PATH=/bin HALLEY_LISTN=", "", ""},
 		{"HALLEY_PORT=8080 HALLEY_ADMIN_PORT=9090 HALLEY_IMAGE=x HALLEY_VERSION=1", "", ""}, // the compose file's own
 		{"HALLEY_LISTN=hunter2", "", "balancer serve: warning: unknown variable HALLEY_LISTN; did you mean HALLEY_LISTEN?\n"},
 		{"HALLEY_LISTN=hunter2", "demo", "balancer demo: warning: unknown variable HALLEY_LISTN; did you mean HALLEY_LISTEN?\n"},
 		{"HALLEY_OORT_SECRETS=hunter2", "", "balancer serve: warning: unknown variable HALLEY_OORT_SECRETS; did you mean HALLEY_OORT_SECRET?\n"},
+		{"HALLEY_JWKS_URL=hunter2", "", "balancer serve: warning: unknown variable HALLEY_JWKS_URL" + ignored},
+		{"HALLEY_HTTPS_PORT=443", "config --example", "balancer config: warning: unknown variable HALLEY_HTTPS_PORT" + ignored},
+		{"HALLEY_JWKS_URL=hunter2", "version", ""},
+		{"HALLEY_SERVICE_HOST=a HALLEY_STORE_SERVICE_PORT=1 HALLEY_SERVICE_PORT_HTTP=1 HALLEY_STORE_PORT=tcp://a:1 HALLEY_PORT_80_TCP=a HALLEY_A_PORT_1_UDP_ADDR=a", "", ""},
 		{"HALLEY_CONFG=x", "--help", ""},
 		{"LISTN=x", "", ""},
 	} {
@@ -146,7 +151,7 @@ func TestMisspeltVariables(t *testing.T) {
 
 // The sister's variables get one warning from the default command and from config --check, and none from the others.
 func TestVariablesOfTheSister(t *testing.T) {
-	const all = "HALLEY_TOKENS=hunter2 HALLEY_LISTEN=a HALLEY_MOSS=1 HALLEY_WHATEVER=1 HALLEY_SPEED= HALLEY_LISTN=x"
+	const all = "HALLEY_TOKENS=hunter2 HALLEY_LISTEN=a HALLEY_MOSS=1 HALLEY_PASSWORD=1 HALLEY_SPEED= HALLEY_LISTN=x"
 	const misspelt = "warning: unknown variable HALLEY_LISTN; did you mean HALLEY_LISTEN?\n"
 	for args, want := range map[string]string{
 		"":                 "balancer serve: " + misspelt + "balancer serve: warning: balancer ignores these settings of comet: HALLEY_MOSS, HALLEY_TOKENS\n",
@@ -156,7 +161,7 @@ func TestVariablesOfTheSister(t *testing.T) {
 		var f fixture
 		p := f.program()
 		// MOSS is nearly MOST, which the program reads.
-		p.Sister = Sister{Name: "comet", Variables: []string{"HALLEY_MOSS", "HALLEY_SPEED", "HALLEY_TOKENS", "HALLEY_LISTEN"}}
+		p.Sister = Sister{Name: "comet", Variables: []string{"HALLEY_MOSS", "HALLEY_SPEED", "HALLEY_TOKENS", "HALLEY_LISTEN"}, Secrets: []string{"HALLEY_PASSWORD"}}
 		var out, errs strings.Builder
 		status := p.Run(context.Background(), Call{
 			Args: strings.Fields(args), Environ: strings.Fields(all), LookupEnv: func(string) (string, bool) { return "", false },
