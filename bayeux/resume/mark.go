@@ -41,7 +41,7 @@ type Mark struct {
 	Seconds uint64
 	// Last, in a subscribe without a position or seconds, asks for so many of the newest messages.
 	Last uint64
-	// Serial is that of the subscribe that the mark belongs to, if it had one.
+	// Serial repeats the number that the client has given its subscribe in [SerialExt], if any. It shows which subscribe the mark belongs to.
 	Serial uint64
 }
 

@@ -22,7 +22,7 @@ const (
 	barrierOpen barrierState = iota
 	// barrierDue means that the comet has asked for the barrier, and gets the rest of the present message.
 	barrierDue
-	// barrierClosed means that the comet has been answered, and the messages wait in the client's socket.
+	// barrierClosed means that the comet has been told that no message follows. The tunnel reads no more, so they wait in the client's socket.
 	barrierClosed
 )
 
