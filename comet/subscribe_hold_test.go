@@ -54,6 +54,9 @@ func (s *holdScene) decide(isAllowed bool, channels ...string) {
 	}
 	time.Sleep(200 * time.Millisecond)
 	s.check()
+	if !isAllowed {
+		time.Sleep(confirmationLead) // A refusal keeps this distance from its confirmation.
+	}
 }
 
 // publish sends the next number on each channel, padded to about size bytes.
