@@ -133,7 +133,7 @@ func TestServerSurvivesTheEndOfItsLogsReader(t *testing.T) {
 	r.Close()
 	defer w.Close()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childVar+"=unheard")
+	cmd.Env = append(environWithoutSettings(), childVar+"=unheard")
 	cmd.Stderr = w
 	if got, err := cmd.Output(); err != nil || string(got) != "1" {
 		t.Errorf("the server has lost %q lines, and ended with %v", got, err)

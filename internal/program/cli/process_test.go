@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -74,7 +75,7 @@ func TestSignals(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.child, c.send), func(t *testing.T) {
 			cmd := exec.Command(os.Args[0])
-			cmd.Env = append(os.Environ(), childVar+"="+c.child)
+			cmd.Env = append(environWithoutSettings(), childVar+"="+c.child)
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -163,9 +164,14 @@ func TestMemoryLimitOfContainer(t *testing.T) {
 	t.Parallel()
 	for variable, want := range map[string]string{"": "900 1000", "300MiB": "300 300", "2000MiB": "2000 1000"} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0])
-		cmd.Env = append(os.Environ(), childVar+"=confined", "GOMEMLIMIT="+variable)
+		cmd.Env = append(environWithoutSettings(), childVar+"=confined", "GOMEMLIMIT="+variable)
 		if got, err := cmd.Output(); err != nil || string(got) != want {
 			t.Errorf("GOMEMLIMIT=%s: %s MiB, %v", variable, got, err)
 		}
 	}
+}
+
+// environWithoutSettings leaves out the HALLEY_ variables that steer the tests, about which a child would warn.
+func environWithoutSettings() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "HALLEY_") })
 }
