@@ -1,9 +1,12 @@
 package balancer
 
 import (
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -27,9 +30,14 @@ func TestWhichErrorsConfirmAnUndeployment(t *testing.T) {
 				s := newSite(t, twoApplications, func(cfg *Config) { cfg.Path = "/cometd,/devices" })
 				server := s.servers[0]
 				user := s.usersAt(server, 1)[0]
-				time.AfterFunc(3*time.Second, func() { server.begin(c.fault) })
-				user.poll()
-				time.Sleep(time.Second)
+				var oldPoll sync.WaitGroup
+				oldPoll.Go(func() { user.poll() })
+				time.Sleep(3 * time.Second)
+				server.begin(c.fault)
+				// Checks come at random times, and a 502 counts only once they have seen it for 3 s.
+				until(t, "a check fails", func() bool { return slices.ContainsFunc(s.fleet.Snapshot().Comets, (*fleet.Comet).FailsChecks) })
+				time.Sleep(3 * time.Second)
+				oldPoll.Wait()
 				if s.timesDown() > 0 {
 					t.Fatal("the server is down, although its latest user was served")
 				}
