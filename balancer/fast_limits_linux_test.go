@@ -273,7 +273,7 @@ func TestFastPathInterruptsOnlyPolls(t *testing.T) {
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	postRaw(t, conn, publishBody("1", "x"))
 	b.until("it is under way", func() bool { return came.Load() == 1 })
-	drainHost{b.Balancer}.EndAllPolls(b.comet(a), false)
+	drainOwner{b.Balancer}.EndAllPolls(b.comet(a), false)
 	b.inLoop(func(*fastLoop) {})
 	close(release)
 	if res, body := httpAnswer(t, bufio.NewReader(conn)); res.StatusCode != 200 || body != "[]" {

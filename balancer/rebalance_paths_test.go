@@ -13,8 +13,8 @@ func TestRebalancingKnowsOfSeveralPaths(t *testing.T) {
 			cfg := quickConfig()
 			cfg.Path = paths
 			b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
-			host := drainHost{b.Balancer}
-			if got := host.Settings().HasSeveralPaths; got != want {
+			owner := drainOwner{b.Balancer}
+			if got := owner.Settings().HasSeveralPaths; got != want {
 				t.Errorf("%s counts as several paths: %v, want %v", paths, got, want)
 			}
 		}

@@ -142,7 +142,7 @@ func (p *pollers) isMovable(m *Manager, keys *fleet.RoutingKeys, why fleet.Reaso
 	if why == fleet.ReasonClientID {
 		return true
 	}
-	if m.host.Settings().HasSeveralPaths { // Nothing shows a session at another endpoint while its poll is held.
+	if m.owner.Settings().HasSeveralPaths { // Nothing shows a session at another endpoint while its poll is held.
 		return false
 	}
 	if first := p.browsers[browser]; first != 0 && first != id {
@@ -154,8 +154,8 @@ func (p *pollers) isMovable(m *Manager, keys *fleet.RoutingKeys, why fleet.Reaso
 
 // countClients returns how many clients c has, and how many of them are known to be unmovable.
 func (m *Manager) countClients(cs *census, c *fleet.Comet) (all, fixed int) {
-	for _, t := range m.host.Tunnels(c).All() {
-		if client := m.host.ClientOf(t); client.HasSession && t.GracefulReason() == tunnel.None {
+	for _, t := range m.owner.Tunnels(c).All() {
+		if client := m.owner.ClientOf(t); client.HasSession && t.GracefulReason() == tunnel.None {
 			all++
 			if client.IsUnmovable {
 				fixed++

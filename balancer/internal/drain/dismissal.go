@@ -36,7 +36,7 @@ func (ds *Dismissal) Conclude(keys *fleet.RoutingKeys, from fleet.Decision, r Re
 	advice, _ := bayeux.ParseAdvice(r.ConnectReply.Advice)
 	hasUnacknowledged := ds.usesAck && !r.HasOnlyReplies
 	switch {
-	case m.host.SharesSessions(from.Comet):
+	case m.owner.SharesSessions(from.Comet):
 		if ds.round != nil && ds.assignNext(keys, from.Reason, advice) { // A drain needs no new cookie.
 			dr.countMoved(byPoll)
 			return false, ds.next

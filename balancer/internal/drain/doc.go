@@ -15,7 +15,7 @@
 //
 // A poll that the comet already holds is ended where that cannot lose a message (idle.go). After three quarters of the time, the
 // comet can no longer put a release off, and the remaining tunnels are closed gradually, without turns. Shortly before the deadline, the
-// host ends the held polls, and polls need no turn either. The drain is done when no client is left, none is on its way, and none can
+// owner ends the held polls, and polls need no turn either. The drain is done when no client is left, none is on its way, and none can
 // still come back. Each client counts once (count.go).
 //
 // # A rebalancing
@@ -31,7 +31,7 @@
 //
 // # What the owner must do
 //
-// It implements [Host], gives the fleet [Manager.FleetMembers], and calls [Manager.SetFleet] and then [Manager.Run]. It applies the
+// It implements [Owner], gives the fleet [Manager.FleetMembers], and calls [Manager.SetFleet] and then [Manager.Run]. It applies the
 // [Plan] for each poll, except where [Manager.NeedsPlan] lets it skip that, and completes each [Dismissal]. It also reports these events:
 //
 //   - A poll is held, gets a response or fails: [Manager.BeginHold], [Manager.EndHold], [Manager.NotePoll], [Manager.NoteForcedPoll],
@@ -50,7 +50,7 @@
 // goroutine. Only PlanPoll may wait, so the others can be called from an event loop. Those for polls take no lock while
 // no drain or rebalancing runs.
 //
-// Each lock is a leaf. Of the Host, only CountMoved is called under one.
+// Each lock is a leaf. Of the Owner, only CountMoved is called under one.
 //
 //	Manager.mu              the comets whose drains have yet to begin
 //	openReleases.mu         the released sessions of one drain

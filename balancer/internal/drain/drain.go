@@ -36,7 +36,7 @@ const (
 // drain takes the clients off one comet, at their pace and within a deadline.
 type drain struct {
 	// Fixed after construction.
-	host         Host
+	owner        Owner
 	comet        *fleet.Comet
 	tunnels      *tunnel.Set
 	began        time.Time
@@ -64,12 +64,12 @@ type drain struct {
 }
 
 // newDrain creates a drain for c. sessions is an estimate of how many are to leave.
-func newDrain(host Host, c *fleet.Comet, sessions int64, arrivals *arrival.Move) *drain {
+func newDrain(owner Owner, c *fleet.Comet, sessions int64, arrivals *arrival.Move) *drain {
 	now := time.Now()
-	settings := host.Settings()
+	settings := owner.Settings()
 	perSecond := drainRate(settings, sessions)
 	return &drain{
-		host: host, comet: c, tunnels: host.Tunnels(c), began: now, deadline: now.Add(settings.DrainTime),
+		owner: owner, comet: c, tunnels: owner.Tunnels(c), began: now, deadline: now.Add(settings.DrainTime),
 		maxRate: rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond/20)), minRate: rate.NewLimiter(0, 0), arrivals: arrivals,
 	}
 }
@@ -109,7 +109,7 @@ func (m *Manager) pollPause(dr *drain) time.Duration {
 		return min(*reported, max(dr.deadline.Sub(dr.began), usualPollPause))
 	}
 	hasNoSessions := dr.comet.Gossips && dr.comet.Load.Known() == 0
-	pollsGoElsewhere := m.host.SharesSessions(dr.comet) && dr.mayMoveClients(m.fleet.Snapshot())
+	pollsGoElsewhere := m.owner.SharesSessions(dr.comet) && dr.mayMoveClients(m.fleet.Snapshot())
 	if hasNoSessions || pollsGoElsewhere {
 		return 0
 	}
@@ -121,12 +121,12 @@ func (m *Manager) pollPause(dr *drain) time.Duration {
 func (m *Manager) runDrain(ctx context.Context, c *fleet.Comet) {
 	var restarted *drain
 	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
-		dr := newDrain(m.host, c, c.Load.Known(), m.arrivals.NewMove())
+		dr := newDrain(m.owner, c, c.Load.Known(), m.arrivals.NewMove())
 		dr.keepsClients = c.KeepsClients()
 		if restarted != nil {
 			dr.continueCounts(restarted)
 		} else if !dr.keepsClients {
-			dr.departedBefore = m.host.Report(c).Departures
+			dr.departedBefore = m.owner.Report(c).Departures
 		}
 		if _, drainsAlready := m.drains.LoadOrStore(c, dr); drainsAlready {
 			return
@@ -185,7 +185,7 @@ func (m *Manager) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) 
 		}
 		if !forced && dr.mustForceMoves(now) && dr.mayMoveClients(m.fleet.Snapshot()) {
 			forced = true
-			m.host.EndAllPolls(c, movesSessions)
+			m.owner.EndAllPolls(c, movesSessions)
 		}
 		done := dr.isQuiet(now, m.pollPause(dr)) && moved.UnderWay == 0 && !dr.awaitsMoves()
 		if done {

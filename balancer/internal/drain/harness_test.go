@@ -24,7 +24,7 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// fixture is a running manager with a real fleet of two comets, a and b. It is the manager's host, and has no connections.
+// fixture is a running manager with a real fleet of two comets, a and b. It is the manager's owner, and has no connections.
 type fixture struct {
 	*Manager
 	t      *testing.T

@@ -10,7 +10,7 @@ import (
 )
 
 // A polling client gets its turn when it sends a poll, which on a quiet site is rare. So a drain ends the polls that a comet
-// holds, as far as its host can do that without losing a message.
+// holds, as far as its owner can do that without losing a message.
 
 // idlePollAge is how long a poll from before the drain is left alone, because the comet may be about to respond to it.
 const idlePollAge = 500 * time.Millisecond
@@ -26,7 +26,7 @@ func (m *Manager) endIdlePolls(ctx context.Context, dr *drain) {
 		}
 		now := time.Now()
 		most := min(dr.room(s), int(endings.TokensAt(now)))
-		if n := m.host.EndIdlePolls(dr.comet, most, dr.idleBefore(now)); n > 0 {
+		if n := m.owner.EndIdlePolls(dr.comet, most, dr.idleBefore(now)); n > 0 {
 			endings.AllowN(now, n)
 			dr.lastPoll.Store(now.UnixNano())
 		}

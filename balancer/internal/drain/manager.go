@@ -15,7 +15,7 @@ import (
 // Manager carries out drains and rebalancings, and shares their orders and progress with the other balancers.
 type Manager struct {
 	// Fixed after SetFleet.
-	host    Host
+	owner   Owner
 	log     *zap.Logger
 	fleet   *fleet.Fleet
 	members fleet.Members // nil without gossip
@@ -36,9 +36,9 @@ type Manager struct {
 
 // New returns a manager that still lacks its fleet, because the fleet needs [Manager.Begin] and [Manager.FleetMembers].
 // members is nil without gossip.
-func New(host Host, members fleet.Members, log *zap.Logger) *Manager {
+func New(owner Owner, members fleet.Members, log *zap.Logger) *Manager {
 	return &Manager{
-		host: host, log: log, members: members, peers: newPeerSet(members),
+		owner: owner, log: log, members: members, peers: newPeerSet(members),
 		wake: make(chan struct{}, 1), rebalancer: rebalancer{requested: make(chan struct{}, 1)},
 	}
 }

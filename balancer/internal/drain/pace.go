@@ -78,7 +78,7 @@ func (dr *drain) noteDeparture(c arrival.Client) {
 func (dr *drain) sessionsPerSecondElsewhere(s *fleet.Snapshot) (total float64) {
 	for _, c := range s.Comets {
 		if c != dr.comet && c.GetsSessions() && !s.HasBetter(c) {
-			total += dr.host.SessionsPerSecond(c)
+			total += dr.owner.SessionsPerSecond(c)
 		}
 	}
 	return total

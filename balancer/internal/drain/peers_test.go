@@ -34,7 +34,7 @@ func TestPeersOrderBeginsADrainWhoseProgressIsReported(t *testing.T) {
 		pass(time.Second)
 		var sent peerReport
 		if err := json.Unmarshal(*f.gossip.sent.Load(), &sent); err != nil || f.Status(f.a) == nil || sent.Drains["a"].Moved != 7 {
-			t.Errorf("got the report %+v and the error %v, want a drain of a with the host's progress", sent, err)
+			t.Errorf("got the report %+v and the error %v, want a drain of a with the owner's progress", sent, err)
 		}
 		if p := f.Peers()[0]; !p.IsCurrent || p.Drains["a"].Moved != 3 {
 			t.Errorf("got %+v, want a current peer with its own progress", p)

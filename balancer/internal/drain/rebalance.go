@@ -153,7 +153,7 @@ func (r *rebalancing) run(ctx context.Context) {
 // peer rebalances does not count.
 func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 	calm := time.Now()
-	patience := r.m.host.Settings().DrainTime + 2*maxPollGap
+	patience := r.m.owner.Settings().DrainTime + 2*maxPollGap
 	deadline := calm.Add(patience)
 	for waitDrainTick(ctx) && time.Now().Before(deadline) {
 		if r.m.isPeerAhead() {
@@ -202,7 +202,7 @@ func (r *rebalancing) runRound(ctx context.Context, ro *round) {
 	for _, s := range ro.sources {
 		r.disconnecting.Go(func() { s.drain.disconnectDismissed(ctx) })
 	}
-	deadline, before := time.Now().Add(m.host.Settings().DrainTime), r.status.Moved
+	deadline, before := time.Now().Add(m.owner.Settings().DrainTime), r.status.Moved
 	for over := false; !over; {
 		conditions, draining := m.cometConditions()
 		underWay := r.checkArrivals()

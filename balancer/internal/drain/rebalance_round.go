@@ -47,7 +47,7 @@ func (m *Manager) newRound(comets []*fleet.Comet, loads []rebalanceplan.Load, pl
 	for i, c := range comets {
 		switch n := plan[i]; {
 		case n < 0:
-			dr := newDrain(m.host, c, int64(-n), arrivals)
+			dr := newDrain(m.owner, c, int64(-n), arrivals)
 			dr.forRebalance = true
 			ro.sources = append(ro.sources, &source{drain: dr, tunnels: dr.tunnels.All(), requests: releaseRequests{}, left: -n})
 		case n > 0:
@@ -147,7 +147,7 @@ func (ro *round) moveTunnels(s *source, cs *census) {
 	}
 	for ; len(s.tunnels) > 0; s.tunnels = s.tunnels[1:] {
 		t := s.tunnels[0]
-		client := s.drain.host.ClientOf(t)
+		client := s.drain.owner.ClientOf(t)
 		isOpen := t.GracefulReason() == tunnel.None && s.drain.tunnels.Has(t)
 		if !client.HasSession || client.IsUnmovable || !isOpen || !s.drain.canAdviseHandshake(t) {
 			continue

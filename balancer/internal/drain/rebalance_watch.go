@@ -39,7 +39,7 @@ func (m *Manager) cometConditions() (all []cometCondition, draining bool) {
 
 // estimateClients leaves out the clients that are between two polls, which only a census finds.
 func (m *Manager) estimateClients(c *fleet.Comet) int {
-	return int(c.Load.Held.Load()) + m.host.Tunnels(c).Len()
+	return int(c.Load.Held.Load()) + m.owner.Tunnels(c).Len()
 }
 
 const (
@@ -114,7 +114,7 @@ func (m *Manager) runRebalancer(ctx context.Context) {
 			m.runRebalancing(ctx, *m.Rebalancing())
 			watch = loadWatch{}
 		case <-tick.C: // its time may be from before a rebalancing
-			switch now, after, last := time.Now(), m.host.Settings().RebalanceAfter, m.Rebalancing(); {
+			switch now, after, last := time.Now(), m.owner.Settings().RebalanceAfter, m.Rebalancing(); {
 			case after == 0, last != nil && last.Stopped:
 				watch = loadWatch{}
 			case watch.sampleAndCheck(m, now, after):

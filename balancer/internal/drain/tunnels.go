@@ -62,7 +62,7 @@ func (m *Manager) closeLastTunnels(ctx context.Context, dr *drain, now time.Time
 // WebSocket, and Faye's client sends the first one of a session over HTTP. If it were moved while that poll is held, it
 // could not publish until the poll returns.
 func (dr *drain) canAdviseHandshake(t tunnel.Closer) bool {
-	return dr.comet.Load.Held.Load() == 0 || !dr.host.ClientOf(t).MayPoll
+	return dr.comet.Load.Held.Load() == 0 || !dr.owner.ClientOf(t).MayPoll
 }
 
 // tunnelClosePeriod returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
@@ -74,7 +74,7 @@ func (dr *drain) tunnelClosePeriod(n int, now time.Time) time.Duration {
 
 // noteTunnelDeparture records that a tunnel is about to be closed, if a handshake is to follow.
 func (dr *drain) noteTunnelDeparture(t tunnel.Closer) {
-	if client := dr.host.ClientOf(t); client.HasSession && !client.SharesSession {
+	if client := dr.owner.ClientOf(t); client.HasSession && !client.SharesSession {
 		dr.noteDeparture(client.Identity)
 	}
 }

@@ -15,19 +15,19 @@ import (
 
 // This file gives package drain what it needs of the balancer.
 
-// drainHost implements [drain.Host].
-type drainHost struct{ b *Balancer }
+// drainOwner implements [drain.Owner].
+type drainOwner struct{ b *Balancer }
 
-func (h drainHost) Settings() drain.Settings {
-	conf := h.b.snapshot()
+func (d drainOwner) Settings() drain.Settings {
+	conf := d.b.snapshot()
 	return drain.Settings{
 		DrainTime: conf.DrainTime, DrainRate: cmp.Or(conf.DrainRate, conf.handshakeRate()), RebalanceAfter: conf.RebalanceAfter,
 		HasSeveralPaths: len(conf.paths) > 1,
 	}
 }
 
-func (h drainHost) Progress(names []string) map[string]drain.Progress {
-	comets := h.b.Comets()
+func (d drainOwner) Progress(names []string) map[string]drain.Progress {
+	comets := d.b.Comets()
 	byName := map[string]drain.Progress{}
 	for _, name := range names {
 		byName[name] = progressForReport(ProgressOfDrain(comets, name))
@@ -35,25 +35,25 @@ func (h drainHost) Progress(names []string) map[string]drain.Progress {
 	return byName
 }
 
-func (h drainHost) CountMoved(c *fleet.Comet, how drain.Method) {
+func (d drainOwner) CountMoved(c *fleet.Comet, how drain.Method) {
 	resourcesOf(c).counts.moved[how].Inc()
 }
 
-func (h drainHost) SharesSessions(c *fleet.Comet) bool { return h.b.live.sharesSessions(c) }
+func (d drainOwner) SharesSessions(c *fleet.Comet) bool { return d.b.live.sharesSessions(c) }
 
 // SessionsPerSecond goes by the slowest of the paths that are in use.
-func (h drainHost) SessionsPerSecond(c *fleet.Comet) float64 {
+func (d drainOwner) SessionsPerSecond(c *fleet.Comet) float64 {
 	at := resourcesOf(c)
 	return concurrency.SlowerPace(&at.handshakes, &at.furtherPlaces.handshakes)
 }
 
-func (h drainHost) Tunnels(c *fleet.Comet) *tunnel.Set { return resourcesOf(c).tunnels }
+func (d drainOwner) Tunnels(c *fleet.Comet) *tunnel.Set { return resourcesOf(c).tunnels }
 
-func (h drainHost) ClientOf(t tunnel.Closer) drain.TunnelClient {
+func (d drainOwner) ClientOf(t tunnel.Closer) drain.TunnelClient {
 	o := ownerOfTunnel(t)
 	return drain.TunnelClient{
 		Socket: o.socket.identity(), Identity: o.client, Browser: o.browser, HasSession: o.hasBayeuxSession(),
-		SharesSession: h.SharesSessions(o.comet), IsUnmovable: o.unmovable.Load(), MayPoll: o.mayPoll.Load(),
+		SharesSession: d.SharesSessions(o.comet), IsUnmovable: o.unmovable.Load(), MayPoll: o.mayPoll.Load(),
 	}
 }
 
@@ -70,23 +70,23 @@ func (s *webSocket) identity() drain.Socket {
 // EndIdlePolls half-closes the connections of the polls, so that the comet either responds, or keeps the messages for the next poll.
 // Other servers, and proxies in front of comets, could lose a message, so their polls are waited for. So are those of a comet that does
 // not say whether it is behind a proxy.
-func (h drainHost) EndIdlePolls(c *fleet.Comet, most int, sentBy time.Time) int {
+func (d drainOwner) EndIdlePolls(c *fleet.Comet, most int, sentBy time.Time) int {
 	pool := resourcesOf(c).pool
 	if !pool.CanHalfClose() || !pool.Direct.Load() {
 		return 0
 	}
-	return h.b.halfClosePolls(pool, most, sentBy)
+	return d.b.halfClosePolls(pool, most, sentBy)
 }
 
 // EndAllPolls has the comet answer the polls itself if their sessions are to go on, because a message in flight could otherwise be lost.
 // Their clients then poll again, and are moved at once.
-func (h drainHost) EndAllPolls(c *fleet.Comet, keepsSessions bool) {
+func (d drainOwner) EndAllPolls(c *fleet.Comet, keepsSessions bool) {
 	switch pool := resourcesOf(c).pool; {
 	case !keepsSessions:
 		pool.InterruptPolls()
-		h.b.fast.forLoopPools(pool, (*upstream.LoopPool).InterruptPolls)
+		d.b.fast.forLoopPools(pool, (*upstream.LoopPool).InterruptPolls)
 	case pool.CanHalfClose():
-		h.b.halfClosePolls(pool, math.MaxInt, time.Now())
+		d.b.halfClosePolls(pool, math.MaxInt, time.Now())
 	}
 }
 
@@ -113,11 +113,11 @@ func (b *Balancer) halfClosePolls(to *upstream.Pool, most int, sentBy time.Time)
 	return n
 }
 
-func (h drainHost) Release(c *fleet.Comet, clientID string, mayPutOff bool) (result movewire.Result, isSilent bool) {
-	return h.b.sendOrder(c, order{verb: movewire.Release, clientID: clientID, repeats: mayPutOff, timeout: orderTimeout})
+func (d drainOwner) Release(c *fleet.Comet, clientID string, mayPutOff bool) (result movewire.Result, isSilent bool) {
+	return d.b.sendOrder(c, order{verb: movewire.Release, clientID: clientID, repeats: mayPutOff, timeout: orderTimeout})
 }
 
-func (h drainHost) Report(c *fleet.Comet) movewire.Result {
-	result, _ := h.b.sendOrder(c, order{verb: movewire.Report, timeout: orderTimeout})
+func (d drainOwner) Report(c *fleet.Comet) movewire.Result {
+	result, _ := d.b.sendOrder(c, order{verb: movewire.Report, timeout: orderTimeout})
 	return result
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
-// Host is all that this package needs of the balancer. Its methods are called from any goroutine.
-type Host interface {
+// Owner is all that this package needs of the balancer. Its methods are called from any goroutine.
+type Owner interface {
 	// Settings returns the settings in force.
 	Settings() Settings
 	// Progress sums up the drains of the comets with these names, for the other balancers.
@@ -56,7 +56,7 @@ type TunnelClient struct {
 	Identity   arrival.Client // from [Manager.Identify]
 	Browser    Key
 	HasSession bool
-	// SharesSession is [Host.SharesSessions] for the tunnel's own comet, which may be a predecessor of the one that drains.
+	// SharesSession is [Owner.SharesSessions] for the tunnel's own comet, which may be a predecessor of the one that drains.
 	SharesSession bool
 	// IsUnmovable says that the client cannot be sent to a comet of the balancer's choice.
 	IsUnmovable bool
