@@ -227,7 +227,7 @@ func (f *Fleet) hasBegunToRefuseChecks(c *Comet) bool {
 		return false
 	}
 	// A status from 500 up may also come from a moment of overload, or from a fault that the other servers are about to notice.
-	mayBeTransient := c.health.Endpoint != healthcheck.WrongResponse && time.Since(c.runs.endpoint.since) < witnessTime
+	mayBeTransient := c.health.Endpoint != healthcheck.WrongResponse && time.Since(c.runs.errorsSince) < witnessTime
 	if mayBeTransient {
 		return false
 	}

@@ -53,7 +53,8 @@ func (r *run) isFailing() bool { return r.length > 0 && !r.passes }
 type checkRuns struct {
 	checks, endpoint         run
 	latestBegan, latestEnded time.Time
-	hasEndpointPassed        bool // in any run
+	hasEndpointPassed        bool      // in any run
+	errorsSince              time.Time // when the endpoint's present series of error responses began; zero if there is none
 }
 
 // add reports whether the check has another outcome than the one before.
@@ -63,6 +64,12 @@ func (r *checkRuns) add(began time.Time, health *healthcheck.Record, enough int)
 	checksChanged := r.checks.add(health.Symptom == healthcheck.NoSymptom, began, enough)
 	endpointChanged := r.endpoint.add(health.Endpoint.ShowsApplication(), began, enough)
 	r.hasEndpointPassed = r.hasEndpointPassed || r.endpoint.passes
+	switch {
+	case !health.Endpoint.IsErrorResponse():
+		r.errorsSince = time.Time{}
+	case r.errorsSince.IsZero():
+		r.errorsSince = began
+	}
 	return checksChanged || endpointChanged
 }
 

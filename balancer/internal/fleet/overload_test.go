@@ -1,0 +1,30 @@
+package fleet
+
+import (
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// An overloaded server may leave its checks unanswered before it sheds load with status 503.
+func TestTimeoutsDoNotMakeServerErrorsLasting(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := newBench(t, nil, "http://c0:80", "http://c1:80 weight=0") // The second is no witness, so the first stays in service.
+		b.run()
+		busy := b.comet("c0:80")
+		b.fails("c0:80", errSilent)
+		b.after(evidenceTime)
+		b.fails("c0:80", responds(healthcheck.Unavailable))
+		b.after(witnessTime - time.Second)
+		if busy.RefusesChecks() {
+			t.Error("status 503 counts after 2 s, want it to count only after 3 s")
+		}
+		b.after(witnessTime)
+		if !busy.RefusesChecks() {
+			t.Error("status 503 does not count after 5 s, want it to count after 3 s")
+		}
+	})
+}
