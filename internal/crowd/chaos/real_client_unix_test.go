@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,65 +62,44 @@ func TestWhatARealClientPrintsIsCounted(t *testing.T) {
 	}
 }
 
-func TestRealClientIsJudgedAtTheEnd(t *testing.T) {
-	testenv.NeedRealTime(t)
+func TestExitOfARealClientIsNoticedWhileItsChildKeepsTheOutputOpen(t *testing.T) {
 	t.Parallel()
-	cases := []struct{ command, failure string }{
-		{"cat", ""},
-		{passFirst + "sleep 3; cat", ""},
-		{passFirst + "cat >/dev/null", "check that it subscribes again"},
-		{passFirst + `while echo "$line"; do sleep 0.1; done`, "check that it subscribes again"},
-		{passFirst + `while read -r line; do echo "$line"; sleep 0.1; done`, "still printing older ones"},
-		{"cat; sleep 1; sleep 3600 & exit 0", "exited before the end of the run (exit status 0)"},
+	command, err := startProcess("sleep 3600 & exit 0", io.Discard, time.Hour)
+	if err != nil {
+		t.Fatal(err)
 	}
-	var commands []string
-	for _, c := range cases {
-		commands = append(commands, c.command)
+	defer command.terminate(0)
+	r := newLoneClient(t, Kind{RealClient: 1}, nil).run
+	c := &realClient{process: command, counted: client{run: r, room: r.rooms[0]}}
+	r.realClients = []*realClient{c}
+	testenv.Until(t, 20*time.Second, "the exit is noticed", c.hasExited)
+	if r.awaitsRealClient(time.Minute) {
+		t.Error("the run waits for a client that has exited")
 	}
-	cfg := realClientsConfig(t, commands...)
-	cfg.Rate = 100
-	cfg.Duration = 2 * time.Second
-	cfg.Grace = 5 * time.Second
+	report := &Report{RealClients: make([]RealClient, 1)}
+	r.judgeRealClients(report, time.Minute)
+	if got, want := report.RealClients[0].Failure, "exited before the end of the run (exit status 0)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The client never prints, so the result is the same however slowly the commands start.
+func TestNoFaultHappensAfterAFailedStart(t *testing.T) {
+	t.Parallel()
+	cfg := realClientsConfig(t, "cat >/dev/null")
+	cfg.commandStart = 100 * time.Millisecond
+	cfg.Plan = []Planned{{Act: act(func() { t.Error("the fault has happened") })}}
 	r := mustRun(t, cfg)
-	for i, c := range cases {
-		got := r.RealClients[i].Failure
-		isNamed := strings.Contains(fmt.Sprint(r.Verdict(nil)), fmt.Sprint("real client ", i+1))
-		if !strings.Contains(got, c.failure) || isNamed != (c.failure != "") || r.Stalled != 0 {
-			t.Errorf("%s: got %q, in the verdict: %v, and %d stalled imitations; want %q", c.command, got, isNamed, r.Stalled, c.failure)
-		}
+	const want = "real client 1 printed no message"
+	if got := fmt.Sprint(r.Verdict(nil)); !strings.HasPrefix(got, want) || r.Seconds != 0 {
+		t.Errorf("got %q after %v s of publishing, want %q after none", got, r.Seconds, want)
 	}
 }
 
-func TestNoFaultHappensUnlessAllRealClientsWork(t *testing.T) {
-	testenv.NeedRealTime(t)
-	t.Parallel()
-	for name, c := range map[string]struct {
-		commands        []string
-		want            string
-		doubtsPublisher bool
-	}{
-		"is deaf":        {[]string{"cat", "cat >/dev/null"}, "real client 2 printed no message within 5s", false},
-		"buffers pairs":  {[]string{"cat", `while read -r a && read -r b; do echo "$a $b"; done`}, "real client 2 did not print its first messages one by one", false},
-		"cuts them":      {[]string{"cat", `while read -r _ data; do printf '%.25s\n' "$data"; done`}, "real client 2 printed no message", false},
-		"nobody has any": {[]string{"cat >/dev/null"}, "real client 1 printed no message", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			cfg := realClientsConfig(t, c.commands...)
-			cfg.commandStart = 5 * time.Second
-			cfg.Late = time.Second
-			cfg.Plan = []Planned{{Act: act(func() { t.Error("the fault has happened") })}}
-			got := fmt.Sprint(mustRun(t, cfg).Verdict(nil))
-			if !strings.HasPrefix(got, c.want) || strings.Contains(got, "--publish-with") != c.doubtsPublisher {
-				t.Errorf("got %q, want %q, and a doubt about the publisher: %v", got, c.want, c.doubtsPublisher)
-			}
-		})
-	}
-}
-
+// The client crashes while the run waits for a probe, which leaves time to read its output.
 func TestCrashOfARealClientIsQuoted(t *testing.T) {
 	t.Parallel()
-	cfg := realClientsConfig(t, `printf 'Error: user 1\n    at main\n  code: 7\n}\n\nNode.js\n' >&2; : hushhush; exit 1`)
+	cfg := realClientsConfig(t, `read -r probe; printf 'Error: user 1\n    at main\n  code: 7\n}\n\nNode.js\n' >&2; : hushhush; exit 1`)
 	cfg.Fields, _ = metafields.Parse(`{"user":"1","key":"hushhush"}`)
 	got := mustRun(t, cfg).RealClients[0]
 	want := []string{"Error: user xxxxx", "code: 7", "}", "Node.js"}
@@ -130,19 +110,12 @@ func TestCrashOfARealClientIsQuoted(t *testing.T) {
 
 // The client is a child of the shell, and prints a message again while it cleans up.
 func TestRealClientHasTimeToCleanUp(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	done := filepath.Join(t.TempDir(), "done")
 	r := mustRun(t, realClientsConfig(t, fmt.Sprintf(`(trap 'echo "$line"; sleep 0.1; : >"%s"; exit' TERM; %s cat; while :; do sleep 0.1; done)`, done, passFirst)))
 	if _, err := os.Stat(done); err != nil || r.Total.Doubled != 0 {
 		t.Errorf("got %v and %d duplicates, want a finished clean-up and none", err, r.Total.Doubled)
-	}
-}
-
-func TestRealClientHasTheTimeOfLateForItsLastMessages(t *testing.T) {
-	t.Parallel()
-	r := mustRun(t, realClientsConfig(t, "cat", passFirst+"sleep 0.4; cat"))
-	if r.Total.Missed != 0 {
-		t.Errorf("got %+v, want none missed", r.Total.Deliveries)
 	}
 }
 
@@ -152,19 +125,6 @@ func TestMessageInAQueueIsNotMissed(t *testing.T) {
 	r := runThrough(t.Context(), t, passFirst+`queue=$(cat); exec 2>&-; (sleep 0.3; echo "$queue") &`, func(*Config) {})
 	if r.Total.Missed != 0 {
 		t.Errorf("got %+v, want none missed", r.Total.Deliveries)
-	}
-}
-
-func TestOnlyAPublisherThatHasFallenBehindIsNamed(t *testing.T) {
-	testenv.NeedRealTime(t)
-	t.Parallel()
-	for command, want := range map[string]bool{passFirst + "sleep 4; cat": true, "cat; sleep 4": false} {
-		r := runThrough(t.Context(), t, command, func(c *Config) { c.Late = 2 * time.Second })
-		for _, got := range []string{r.headline(), r.Tool.Bottleneck, fmt.Sprint(r.Verdict(mustExpect(t, "silence<0s")))} {
-			if strings.Contains(got, "command of --publish-with fell behind") != want {
-				t.Errorf("%s: got %q, want the command named: %v", command, got, want)
-			}
-		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -71,5 +72,54 @@ func TestValuesThatIncludeRealClients(t *testing.T) {
 	})
 	if want := "doubled late latency.max missed overtaken silence silence.max"; strings.Join(got, " ") != want {
 		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestTextHasNoFiguresAfterAFailedStart(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		seconds    float64
+		failure    string
+		hasFigures bool
+	}{
+		"a failure at the start": {0, "exited", false},
+		"a later failure":        {10, "exited", true},
+		"no failure":             {0, "", true},
+	} {
+		r := withRealClient(Deliveries{})
+		r.Seconds = c.seconds
+		r.RealClients[0].Failure = c.failure
+		r.RealClients[0].Output = []string{"last words"}
+		var text strings.Builder
+		err := r.Write(&text)
+		if got := text.String(); err != nil || !strings.Contains(got, "> last words") || strings.Contains(got, "In total") != c.hasFigures {
+			t.Errorf("%s: got %s and the error %v, want the client's output, and figures: %v", name, got, err, c.hasFigures)
+		}
+	}
+}
+
+// The tool does not see the connections of real clients, so it cannot say that a fault has affected none of them.
+func TestHintOnUnnoticedFaultsNeedsImitations(t *testing.T) {
+	t.Parallel()
+	for clients, want := range map[int]bool{100: true, 0: false} {
+		r := withRealClient(Deliveries{Delivered: 100})
+		r.Clients = clients
+		var text strings.Builder
+		if err := r.Write(&text); err != nil || strings.Contains(text.String(), "may have tested nothing") != want {
+			t.Errorf("with %d imitations, got %s and the error %v, want the hint: %v", clients, &text, err, want)
+		}
+	}
+}
+
+func TestPageWithoutExpectationsHasAVerdictOnlyAfterAFailure(t *testing.T) {
+	t.Parallel()
+	for failure, want := range map[string]string{"": "", "exited": "The test failed"} {
+		r := withRealClient(Deliveries{Delivered: 100})
+		r.RealClients[0].Failure = failure
+		var page strings.Builder
+		err := r.WriteHTML(&page)
+		if got := regexp.MustCompile(`The test (passed|failed)`).FindString(page.String()); err != nil || got != want {
+			t.Errorf("with the failure %q, got %q and the error %v, want %q", failure, got, err, want)
+		}
 	}
 }
