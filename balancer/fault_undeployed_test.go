@@ -10,6 +10,12 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
+// awaitFailedCheck gives a test a moment to count from, because checks come at random times.
+func (s *site) awaitFailedCheck() {
+	s.t.Helper()
+	until(s.t, "a check fails", func() bool { return slices.ContainsFunc(s.fleet.Snapshot().Comets, (*fleet.Comet).FailsChecks) })
+}
+
 // An old poll succeeds while the checks fail, and then one more request of that user gets an error.
 func TestWhichErrorsConfirmAnUndeployment(t *testing.T) {
 	testenv.NeedVirtualTime(t)
@@ -34,15 +40,43 @@ func TestWhichErrorsConfirmAnUndeployment(t *testing.T) {
 				oldPoll.Go(func() { user.poll() })
 				time.Sleep(3 * time.Second)
 				server.begin(c.fault)
-				// Checks come at random times, and a 502 counts only once they have seen it for 3 s.
-				until(t, "a check fails", func() bool { return slices.ContainsFunc(s.fleet.Snapshot().Comets, (*fleet.Comet).FailsChecks) })
-				time.Sleep(3 * time.Second)
+				s.awaitFailedCheck()
+				time.Sleep(3 * time.Second) // A 502 counts only once the checks have seen it for this long.
 				oldPoll.Wait()
 				if s.timesDown() > 0 {
 					t.Fatal("the server is down, although its latest user was served")
 				}
 				user.send(c.path, connectBody("1", user.session), "Content-Type: application/json")
 				time.Sleep(time.Second)
+				if isDown := s.timesDown() > 0; isDown != c.isMarkedNow {
+					t.Errorf("the server is down: %v, want %v", isDown, c.isMarkedNow)
+				}
+			})
+		})
+	}
+}
+
+// Any client can provoke a status below 500, so that must not end the sessions of a server that may be about to recover.
+func TestClientErrorCountsOnlyAsA404WhileChecksAreRefused(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	for name, c := range map[string]struct {
+		fault       fault
+		status      string
+		isMarkedNow bool
+	}{
+		"404 during an undeployment": {faultUndeployed, "404", true},
+		"403 during an undeployment": {faultUndeployed, "403", false},
+		"404 during a brief 502":     {faultBadGateway, "404", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, twoApplications, nil)
+				user := s.usersAt(s.servers[0], 1)[0]
+				time.Sleep(3 * time.Second) // The other server needs this long to become a witness.
+				s.servers[0].begin(c.fault)
+				s.awaitFailedCheck()
+				user.send("/cometd", connectBody("1", user.session), "Content-Type: application/json", "X-Wanted-Status: "+c.status)
+				time.Sleep(2 * time.Second)
 				if isDown := s.timesDown() > 0; isDown != c.isMarkedNow {
 					t.Errorf("the server is down: %v, want %v", isDown, c.isMarkedNow)
 				}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -158,7 +159,9 @@ func (s *siteServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.role == roleComet {
 		w.Header().Set(endpoint.PagesHeader, endpoint.NoPages)
 	}
-	switch {
+	switch wanted, _ := strconv.Atoi(r.Header.Get("X-Wanted-Status")); {
+	case wanted != 0:
+		w.WriteHeader(wanted)
 	case s.has(faultBadGateway):
 		w.WriteHeader(http.StatusBadGateway)
 	case s.has(faultUndeployed):
