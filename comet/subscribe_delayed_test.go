@@ -1,13 +1,14 @@
 package comet
 
 import (
+	"crypto/rand"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/turn"
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -86,30 +87,53 @@ func TestDelayedSubscribesCountAsBackgroundWork(t *testing.T) {
 	})
 }
 
+// refuseWhenDelayed has subscribes confirmed early, and then refuses them. It allows only /slow, which takes 3 s.
+func refuseWhenDelayed(s *Server) {
+	s.SetPolicy(strict{subscribe: func(_ *Session, channel string, m *Message) Decision {
+		switch {
+		case channel == "/slow":
+			time.Sleep(3 * time.Second)
+			return Decision{Allowed: true}
+		case m.Value(turn.Delayed) == nil:
+			return Decision{Error: turn.ErrMissed}
+		}
+		return Decision{}
+	}})
+}
+
 // The request's second subscribe holds its reply up, while the first is already refused in the background.
 func TestRefusalFollowsItsEarlyConfirmation(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		judge := func(_ *Session, channel string, m *Message) Decision {
-			switch {
-			case channel == "/slow":
-				time.Sleep(3 * time.Second)
-				return Decision{Allowed: true}
-			case m.Value(turn.Delayed) == nil:
-				return Decision{Error: turn.ErrMissed}
-			}
-			return Decision{}
-		}
-		f := startPrepared(t, func(c *Config) { c.Timeout = time.Minute }, func(s *Server) { s.SetPolicy(strict{subscribe: judge}) })
+		f := startPrepared(t, func(c *Config) { c.Timeout = time.Minute }, refuseWhenDelayed)
 		s := turnlessSession{f, f.connected()}
 		poll := f.poll(s.id, "browser")
 		time.Sleep(time.Second)
 		s.send(s.change(bayeux.MetaSubscribe, "/denied") + "," + s.change(bayeux.MetaSubscribe, "/slow"))
-		if len(poll) > 0 {
-			t.Error("the poll was answered before the confirmation")
+		confirmedAt := time.Now()
+		mustHold(t, (<-poll).body, `"subscription":"/denied"`, `"successful":false`)
+		if lead := time.Since(confirmedAt); lead < time.Second {
+			t.Errorf("the refusal was read %v after the confirmation, want at least 1s", lead)
 		}
-		if got := (<-poll).body; !strings.Contains(got, `"subscription":"/denied"`) {
-			t.Errorf("the poll got %s, want the refusal", got)
+	})
+}
+
+// A long message blocks the socket's writer, so the confirmation is still queued when its lead is over.
+func TestRefusalFollowsItsConfirmationOnABlockedWebSocket(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := startPrepared(t, func(c *Config) { c.MaxInterval = time.Minute }, refuseWhenDelayed)
+		c := f.ws().shake("/slow")
+		noise := make([]byte, memnet.BufferSize+1000)
+		rand.Read(noise) // Compression cannot make this fit into the connection's buffer.
+		if err := f.channel("/slow").Publish(nil, noise); err != nil {
+			t.Fatal(err)
 		}
+		time.Sleep(time.Millisecond)
+		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/denied"}]`)
+		time.Sleep(2 * confirmationLead)
+		c.hear() // This is the long message.
+		mustHold(t, c.hear(), `"subscription":"/denied"`, `"successful":true`)
+		mustHold(t, c.hear(), `"subscription":"/denied"`, `"successful":false`)
 	})
 }

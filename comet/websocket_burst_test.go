@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -36,4 +37,39 @@ func TestFrameIsAsOldAsTheReadsThatItMayHaveWaitedFor(t *testing.T) {
 			})
 		})
 	}
+}
+
+// gathering is a BatchPolicy that prepares nothing.
+type gathering struct{ strict }
+
+func (gathering) PrepareSubscribes(*Session, []string, *Message) any { return nil }
+
+func TestSubscribesOfTwoSessionsAreNotGatheredTogether(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := startPrepared(t, nil, func(s *Server) { s.SetPolicy(gathering{}) })
+		ids := []string{f.connected(), f.connected()}
+		var frames []byte
+		for _, id := range ids {
+			subscribe := `[{"channel":"/meta/subscribe","clientId":"` + id + `","subscription":"/a"}]`
+			frames = wsframe.AppendMasked(frames, wsframe.Fin|wsframe.OpText, 1, []byte(subscribe))
+		}
+		f.ws().NetConn().Write(frames)
+		time.Sleep(time.Second)
+		for i, id := range ids {
+			if got := f.Session(id).Subscriptions(); len(got) != 1 {
+				t.Errorf("session %d has the subscriptions %v, want one", i+1, got)
+			}
+		}
+	})
+}
+
+// Faye's client sends such frames to keep its WebSocket open.
+func TestFrameWithoutMessagesIsAnsweredUnderABatchPolicy(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c := startPrepared(t, nil, func(s *Server) { s.SetPolicy(gathering{}) }).ws().shake()
+		c.say("[]")
+		mustBe(t, c.hear(), "[]")
+	})
 }
