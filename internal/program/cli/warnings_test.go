@@ -149,6 +149,19 @@ func TestMisspeltVariables(t *testing.T) {
 	}
 }
 
+// A server need not be the default command, as "comet store" shows.
+func TestEveryServerButNoToolWarnsAboutAnUnknownVariable(t *testing.T) {
+	for _, isServer := range []bool{true, false} {
+		var f fixture
+		var got string
+		call := Call{Environ: []string{"HALLEY_JWKS_URL=hunter2"}}
+		f.program().warnUnusedEnvVars(Command{Name: "store", Server: isServer}, call, func(text string) { got += text })
+		if strings.Contains(got, "HALLEY_JWKS_URL") != isServer {
+			t.Errorf("got %q, want a warning: %v", got, isServer)
+		}
+	}
+}
+
 // The sister's variables get one warning from the default command and from config --check, and none from the others.
 func TestVariablesOfTheSister(t *testing.T) {
 	const all = "HALLEY_TOKENS=hunter2 HALLEY_LISTEN=a HALLEY_MOSS=1 HALLEY_PASSWORD=1 HALLEY_SPEED= HALLEY_LISTN=x"

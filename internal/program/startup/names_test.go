@@ -80,3 +80,13 @@ func TestNamesAreListedOnce(t *testing.T) {
 		}
 	}
 }
+
+// A balancer often shares a file of keys with the comets, and must not warn about those.
+func TestSisterListsItsSecretsApart(t *testing.T) {
+	sister := Comet.Sister()
+	for _, name := range []string{"HALLEY_OORT_SECRET", "HALLEY_API_TOKEN_FILE"} {
+		if isSecret, isSetting := slices.Contains(sister.Secrets, name), slices.Contains(sister.Variables, name); !isSecret || isSetting {
+			t.Errorf("%s is among the secrets: %v, and among the settings: %v; want true and false", name, isSecret, isSetting)
+		}
+	}
+}
