@@ -36,7 +36,8 @@ func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level 
 		}
 		a := admin.New(admin.Config{
 			Token: set.AdminToken, MetricsToken: set.MetricsToken, Alone: func() bool { return n.Cluster() != nil && n.Cluster().Alone() },
-			Ready: n.Ready, Warning: warning, Metrics: admin.NewRegistry(n.Collectors()...), Queries: adminQueries(n.Server()), LogLevel: &level,
+			Ready: n.Ready, Warning: warning, Metrics: admin.NewRegistry(n.Collectors()...), Queries: adminQueries(n.Server()),
+			Log: log, LogLevel: &level,
 		})
 		n.AddTask("admin", func(ctx context.Context) error { return a.Serve(ctx, listeners.Admin) })
 	}

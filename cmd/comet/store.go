@@ -152,7 +152,8 @@ func (n *storeNode) run(ctx context.Context) error {
 	if listeners.Admin != nil { // it also answers while the engine checks its files, or waits for the other nodes
 		adminAddr = listeners.Admin.Addr().String()
 		a := admin.New(admin.Config{
-			Token: n.admin.AdminToken, MetricsToken: n.admin.MetricsToken, Ready: e.CheckHealth, Metrics: admin.NewRegistry(e), LogLevel: &n.level,
+			Token: n.admin.AdminToken, MetricsToken: n.admin.MetricsToken, Ready: e.CheckHealth, Metrics: admin.NewRegistry(e),
+			Log: n.cfg.Log, LogLevel: &n.level,
 		})
 		tasks.Go(func() error { return a.Serve(ctx, listeners.Admin) })
 	}

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// failingOnce is a listener whose first connection has a network error.
+// failingOnce is a listener that lacks the memory for its first connection.
 type failingOnce struct {
 	net.Listener
 	hasFailed bool
@@ -22,7 +24,7 @@ type failingOnce struct {
 func (l *failingOnce) Accept() (net.Conn, error) {
 	if !l.hasFailed {
 		l.hasFailed = true
-		return nil, &net.OpError{Op: "accept", Err: syscall.EPROTO}
+		return nil, &net.OpError{Op: "accept", Err: syscall.ENOBUFS}
 	}
 	return l.Listener.Accept()
 }
@@ -33,7 +35,8 @@ func TestServeOutlastsAnErrorOfAccept(t *testing.T) {
 		ln := testenv.Listen(t)
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan error, 1)
-		a := New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }})
+		core, warnings := observer.New(zap.WarnLevel)
+		a := New(Config{Log: zap.New(core), Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }})
 		go func() { served <- a.Serve(ctx, &failingOnce{Listener: ln}) }()
 		conn := testenv.Dial(t, ln.Addr().String())
 		io.WriteString(conn, "GET /healthz HTTP/1.0\r\n\r\n")
@@ -41,6 +44,9 @@ func TestServeOutlastsAnErrorOfAccept(t *testing.T) {
 		stop()
 		if err := <-served; err != nil || !strings.Contains(string(response), " 200 ") {
 			t.Errorf("got %q, and Serve returned %v; want status 200 and no error", response, err)
+		}
+		if warnings.Len() != 1 {
+			t.Errorf("got the warnings %v, want one", warnings.All())
 		}
 	})
 }

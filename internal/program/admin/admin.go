@@ -5,6 +5,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 )
@@ -67,6 +69,9 @@ type Config struct {
 
 	// LogLevel is the level of the program's log. If it is nil, it can be neither read nor changed.
 	LogLevel *zap.AtomicLevel
+
+	// Log is the program's log. It may be nil.
+	Log *zap.Logger
 }
 
 // Admin serves
@@ -154,7 +159,11 @@ func (a *Admin) Serve(ctx context.Context, ln net.Listener) error {
 		MaxHeaderBytes: 16 << 10,
 	}
 	ended := make(chan error, 1)
-	ln = accept.WithRetry(ln, func(error) {}) // The clients' listener warns about a lack of files.
+	log := cmp.Or(a.cfg.Log, zap.NewNop())
+	var warnings loglimit.Limiter
+	ln = accept.WithRetry(ln, func(err error) {
+		warnings.Log(log, zap.WarnLevel, "no room for another admin connection", zap.Error(err))
+	})
 	go func() { ended <- srv.Serve(ln) }()
 	select {
 	case err := <-ended:
