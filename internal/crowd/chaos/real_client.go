@@ -52,7 +52,12 @@ func (r *run) startRealClients() (err error) {
 func (r *run) stopRealClients() {
 	var all sync.WaitGroup
 	for _, c := range r.realClients {
-		all.Go(func() { c.process.terminate(cleanupTime) })
+		all.Go(func() {
+			if c.hasExited() {
+				c.process.runsFor(time.Second) // Its last lines may still be in the pipe, and terminate would drop them.
+			}
+			c.process.terminate(cleanupTime)
+		})
 	}
 	all.Wait()
 }
