@@ -25,6 +25,7 @@ type earlyReply struct {
 
 // lateRefusal is a second reply that has yet to be sent.
 type lateRefusal struct {
+	subscription string
 	notice       *outgoing
 	confirmation *earlyReply
 }
@@ -54,7 +55,8 @@ func (s *session) refuseDelayed(one delayedSubscribe, bad bayeux.Error) lateRefu
 	s.recordRefusal(bayeux.OperationSubscribe, one.name, bad)
 	reply := bayeux.ReplyTo(one.message.Message).Fail(bad)
 	reply.Subscription = bayeux.String(one.name)
-	return lateRefusal{notice: newOutgoing(bayeux.MetaSubscribe, reply.AppendJSON(nil), 0), confirmation: one.reply}
+	notice := newOutgoing(bayeux.MetaSubscribe, reply.AppendJSON(nil), 0)
+	return lateRefusal{subscription: one.name, notice: notice, confirmation: one.reply}
 }
 
 // sendDueRefusals sends refusals in their order, and returns those that must still wait.
@@ -62,6 +64,9 @@ func (s *session) sendDueRefusals(refusals []lateRefusal) []lateRefusal {
 	for i, r := range refusals {
 		if r.confirmation.mayBeOvertaken() {
 			return refusals[i:]
+		}
+		if s.asPublic().Subscribed(r.subscription) {
+			continue // Another subscribe has succeeded, so the confirmation is true after all.
 		}
 		if why, ok := s.enqueue(r.notice); !ok {
 			s.srv.handleOverflow(s, why, r.notice)
