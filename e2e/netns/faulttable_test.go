@@ -103,7 +103,7 @@ func TestFaultTable(t *testing.T) {
 			}
 		}
 	}
-	fmt.Println("| fault | proxy | cut off | back after, s | silence, s | not resumed | new clients | never in | had to retry |")
+	fmt.Println("| fault | proxy | cut off | back after, s | silence, s | not resumed | new clients | never in | had to retry | slowest in after, s |")
 	for _, row := range faultRows {
 		for _, proxy := range proxies {
 			printFaultRow(row.name, proxy, results[[2]string{row.name, proxy}])
@@ -125,12 +125,12 @@ func printFaultRow(fault, proxy string, rounds []*chaos.Report) {
 	if len(rounds) == 0 {
 		return // left out by -run
 	}
-	var columns [7][]float64
+	var columns [8][]float64
 	for _, r := range rounds {
 		o, arrivals := r.Total, r.Faults[0].Arrivals
 		for i, value := range [...]float64{
 			float64(o.Hit), o.Back.Max / 1000, o.Silence.Max / 1000, float64(r.Stalled),
-			float64(arrivals.Count), float64(arrivals.Failed), float64(arrivals.Retried),
+			float64(arrivals.Count), float64(arrivals.Failed), float64(arrivals.Retried), arrivals.Wait.Max / 1000,
 		} {
 			columns[i] = append(columns[i], value)
 		}

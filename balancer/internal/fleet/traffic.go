@@ -50,6 +50,20 @@ func (c *Comet) NoteFailed(k Kind) {
 	}
 }
 
+// ReportNotFound is called when a user has got status 404 from the endpoint that the checks test. A client can provoke that,
+// so unless the checks are refused too, it only brings the next check forward, at most once in their interval.
+func (f *Fleet) ReportNotFound(c *Comet) {
+	if c.RefusesChecks() {
+		c.NoteFailed(KindBayeux)
+		return
+	}
+	latest := c.checkedEarlyAt.Load()
+	isDue := !c.FailsChecks() && time.Since(time.Unix(0, latest)) >= f.cfg.Settings().CheckInterval
+	if isDue && c.checkedEarlyAt.CompareAndSwap(latest, time.Now().UnixNano()) {
+		c.checkNow()
+	}
+}
+
 // ReportAppRequest records whether a browser that asked for a whole page got a server error. Unlike other application requests, these
 // count also while the server passes its checks: once they have failed for several addresses in a row, visitors do not get in there.
 func (f *Fleet) ReportAppRequest(c *Comet, r *RoutingKeys, hasFailed bool) {

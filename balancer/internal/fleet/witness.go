@@ -68,7 +68,7 @@ func (r *checkRuns) add(began time.Time, health *healthcheck.Record, enough int)
 	case !health.Endpoint.IsErrorResponse():
 		r.errorsSince = time.Time{}
 	case r.errorsSince.IsZero():
-		r.errorsSince = began
+		r.errorsSince = r.latestEnded
 	}
 	return checksChanged || endpointChanged
 }
