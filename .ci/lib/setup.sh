@@ -15,7 +15,7 @@ lacks() {
 # The linter is compiled while apt waits for its downloads.
 install() {
 	local status=0
-	require=root,files,node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python
+	require=root,files,node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python,zsh
 	if $full; then
 		require+=,rpm,dpkg,redis,kubernetes,pods,history
 	fi
@@ -47,6 +47,7 @@ install_packages() {
 	lacks nginx && ! [ -x /usr/sbin/nginx ] && packages+=(nginx)
 	lacks slowhttptest && packages+=(slowhttptest)
 	lacks strace && packages+=(strace)
+	lacks zsh pkill && packages+=(zsh procps)
 	$full && lacks rpm && packages+=(rpm)
 	$full && lacks containerd runc conntrack /usr/lib/cni/bridge && packages+=(containerd runc conntrack containernetworking-plugins)
 	$full && lacks redis-server && packages+=(redis-server)

@@ -4,6 +4,7 @@ package docs
 
 import (
 	"os/exec"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,6 +49,34 @@ func TestCommandsHaveTheirFlags(t *testing.T) {
 	}
 	if checked < 50 {
 		t.Errorf("found only %d flags in commands", checked)
+	}
+}
+
+var (
+	fencedBlock  = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
+	indentedLine = regexp.MustCompile(`(?m)^    .*$`)
+	shellComment = regexp.MustCompile(`(^|\s)#`)
+)
+
+// At the prompt of a stock zsh, # begins no comment, so the words after it would be arguments or commands.
+func TestGuidesHaveNoCommentsInCommands(t *testing.T) {
+	for name, text := range pages(t) {
+		if name != "README.md" && path.Dir(name) != "docs" {
+			continue
+		}
+		typed := indentedLine.FindAllString(fencedBlock.ReplaceAllString(text, ""), -1)
+		for _, found := range fencedBlock.FindAllStringSubmatch(text, -1) {
+			language, block := found[1], found[2]
+			isScript := strings.HasPrefix(block, "#!")
+			if slices.Contains([]string{"sh", "bash", "console"}, language) && !isScript {
+				typed = append(typed, strings.Split(block, "\n")...)
+			}
+		}
+		for _, line := range typed {
+			if shellComment.MatchString(quoted.ReplaceAllString(line, "")) {
+				t.Errorf("%s: got a comment in a command, want it in the text:\n%s", name, line)
+			}
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ var otherNames = strings.Fields(`
 	and-others callback-polling client-id long-polling no-store permessage-deflate
 	halley-balancer halley-comet halley-store cometd-nodejs-client
 	accept-proxy error-limit retry-on send-proxy server-template
-	force-conflicts values try-restart http-01-port`)
+	force-conflicts values try-restart http-01-port build`)
 
 var headerName = regexp.MustCompile(`^(x|webhook)-`)
 

@@ -66,7 +66,7 @@ func (p *page) followConsole(block string) {
 // runToEnd runs a command line that has no single quotes.
 func (p *page) runToEnd(command string) (output string, status int) {
 	p.tb.Helper()
-	process := p.run("sh -c '" + command + "'")
+	process := p.run(p.shell() + " -c '" + command + "'")
 	status = process.Wait(proc.Patience)
 	return process.Log(), status
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package pages does what docs/reference/from-cometd.md and docs/reference/from-haproxy.md tell their readers to do: it writes the
+// Package pages does what the README and the manual tell their readers to do: it writes the
 // files and runs the commands that stand there.
 package pages
 

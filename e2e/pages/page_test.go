@@ -109,6 +109,16 @@ func (p *page) file(block string, change ...string) (name string, ok bool) {
 	return name, true
 }
 
+// shell returns the shell for the pages' commands. A thorough run uses that of macOS.
+func (p *page) shell() string {
+	p.tb.Helper()
+	if !testenv.Thorough() {
+		return "sh"
+	}
+	testenv.Need(p.tb, "zsh")
+	return "zsh"
+}
+
 // run starts a command of the page by the shell, which finds our programs.
 func (p *page) run(command string, env ...string) *proc.Process {
 	p.tb.Helper()
@@ -116,7 +126,7 @@ func (p *page) run(command string, env ...string) *proc.Process {
 	programs := filepath.Dir(proc.Program(p.tb, "balancer"))
 	proc.Program(p.tb, "comet")
 	return proc.Start(p.tb, proc.Spec{
-		Name: name, Path: "sh", Args: []string{"-c", "exec " + p.here(command)}, Dir: p.dir,
+		Name: name, Path: p.shell(), Args: []string{"-c", "exec " + p.here(command)}, Dir: p.dir,
 		Env: append(env, "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH")),
 	})
 }

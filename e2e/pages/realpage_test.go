@@ -51,7 +51,7 @@ func TestFailoverOfTheDemoPage(t *testing.T) {
 	a, _ := withPageScript(t)
 	a.startDemo("balancer demo")
 	a.file("# test.sh\n" + a.blocks(realPageHeading)[1])
-	tool := a.run("sh test.sh", a.env...)
+	tool := a.run(a.shell()+" test.sh", a.env...)
 	if status := tool.Wait(3 * proc.Patience); status != 0 {
 		t.Errorf("got status %d, want 0", status)
 	}

@@ -42,13 +42,15 @@ var probes = map[string]func() error{
 	"redis":        func() error { return inPath("redis-server") },
 	"systemd":      func() error { return inPath("systemd-analyze") },
 	"strace":       func() error { return inPath("strace") },
+	"zsh":          func() error { return inPath("zsh", "pkill") },
 }
 
 // Need skips the test by name when the machine lacks what it names: "node"
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
 // make and enter), "haproxy", "nginx", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
-// "kubernetes" (its control plane), "pods" (its node), "python", "redis", "systemd" or "root". When HALLEY_REQUIRE lists it, the test fails instead.
+// "kubernetes" (its control plane), "pods" (its node), "python", "redis", "systemd", "zsh" (with pkill) or "root".
+// When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]
