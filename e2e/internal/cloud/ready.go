@@ -109,6 +109,14 @@ func (b *Balancer) Takes(name string) {
 	})
 }
 
+// Drops waits until the balancer knows that a server is down or gone, by its name.
+func (b *Balancer) Drops(name string) {
+	b.cloud.tb.Helper()
+	b.awaitServers("has given up "+name, func(servers []serverStatus) bool {
+		return !slices.ContainsFunc(servers, func(s serverStatus) bool { return s.Name == name && s.isUp() })
+	})
+}
+
 // get returns the body of a successful response of an admin listener.
 func get(admin, path string) ([]byte, error) {
 	res, err := scraper.Get("http://" + admin + path)

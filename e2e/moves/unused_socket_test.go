@@ -1,0 +1,81 @@
+//go:build e2e
+
+package moves
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/wire"
+)
+
+// Halley's client opens a WebSocket while it still polls. Here its comet goes away before that is used, and the polls pass
+// through another balancer, so the WebSocket's balancer does not see where the session moves.
+func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
+	for name, c := range map[string]struct{ isKilled, restarts bool }{
+		"a stop":               {},
+		"a restart":            {restarts: true},
+		"a kill":               {isKilled: true},
+		"a kill and a restart": {isKilled: true, restarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			proc.NeedMachine(t)
+			s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
+			other := s.cloud.Balancer("other", "--slow-start", "0s")
+			poller := wire.New(t, other.URL())
+			poller.MustHandshake()
+			poller.MustConnect()
+			poller.MustSubscribe(news)
+			unused := wire.MustOpen(t, s.front.URL(), "")
+			s.add(1)
+			s.covered()
+			other.Takes(s.comets[1].Name)
+
+			if c.isKilled {
+				s.comets[0].Kill()
+			} else {
+				s.drainPoller(poller)
+				s.comets[0].Stop(proc.Patience)
+			}
+			s.front.Drops(s.comets[0].Name)
+			if c.restarts {
+				s.runCommand("undrain", s.comets[0].Name)
+				s.again(0)
+			}
+
+			reply, _, err := unused.Ask(fmt.Sprintf(`[{"channel":"/meta/connect","id":"c","clientId":%q,"connectionType":"websocket",`+
+				`"advice":{"timeout":0}}]`, poller.ClientID), "c", proc.Patience)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.isKilled {
+				if reply.Error != "402::session_unknown" {
+					t.Errorf("got the error %q, want the session to be unknown", reply.Error)
+				}
+				unused.MustHandshake()
+				return
+			}
+			if !reply.Successful {
+				t.Fatalf("got the error %q, want the session to continue", reply.Error)
+			}
+			send(t, unused, fmt.Sprintf(`[{"channel":%q,"clientId":%q,"data":"next"}]`, news, poller.ClientID))
+			if got := nextMessage(unused); got != `"next"` {
+				t.Errorf("got %q, want the next message of the subscription", got)
+			}
+		})
+	}
+}
+
+// drainPoller drains the first comet, and has a client poll until the second one has its session.
+func (s *scene) drainPoller(poller *wire.Client) {
+	s.Helper()
+	s.runCommand("drain", s.comets[0].Name)
+	proc.Until(s.T, proc.Patience, "the session has moved", func() error {
+		poller.MustConnect()
+		if s.comets[1].Sessions() == 0 {
+			return fmt.Errorf("%s has no session", s.comets[1].Name)
+		}
+		return nil
+	})
+}
