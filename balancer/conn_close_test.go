@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -124,6 +125,20 @@ func TestLingeringLocksNobodyOut(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		if status, _, err := readPage(b.askFor(0, "HTTP/1.1")); status != http.StatusFound {
 			t.Errorf("the next client got status %d and %v, want the redirect", status, err)
+		}
+	})
+}
+
+func TestLingeringFreesItsWorkerBeforeItWaits(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		silent, _ := asTCP(testenv.Dial(t, redirectingServer(t).addr))
+		var freedAt time.Time
+		conn := newClientConn(silent, nil)
+		conn.handoff = &handoff{worker: workerpool.Forbidding(func() { freedAt = time.Now() })}
+		conn.linger()
+		if got := time.Since(freedAt); got != lingerSilence {
+			t.Errorf("the worker was freed %v before the end, want %v", got, lingerSilence)
 		}
 	})
 }
