@@ -314,3 +314,23 @@ func TestSubscribeDuringABreakCountsAsLateIfThePeerIsAlive(t *testing.T) {
 		}
 	}
 }
+
+// A process that has died published nothing that the subscriber could have missed.
+func TestSubscribeBetweenSessionsCountsAsLateUnlessThePeerRestarted(t *testing.T) {
+	t.Parallel()
+	for nextID, want := range map[string]uint64{"id-b": 1, "id-restarted": 0} {
+		c, _ := newTestCloud(t, nil)
+		c.joinedLink(urlB, "id-b").connectionChanged(evEnded)
+		c.Interest("/chat", true)
+		c.Confirmed(t.Context(), "/chat")
+		c.Interest("/chat", false) // joinedLink sends no subscribes.
+		l := c.joinedLink(urlB, nextID)
+		for _, channel := range []string{"/first", "/second"} { // Only the first reply counts the subscribe.
+			c.Interest(channel, true)
+			answer(t, l)
+			if got := c.counts.late.Load(); got != want {
+				t.Errorf("got %d late subscribes after %s has confirmed %s, want %d", got, nextID, channel, want)
+			}
+		}
+	}
+}
