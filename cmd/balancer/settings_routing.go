@@ -22,8 +22,8 @@ func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 }
 
 func declareRouting(s *cli.Settings, r *balancer.Routing) {
-	s.Int(&r.IPPrefix4, "ip-prefix4", "BITS", "How many leading bits of an IPv4 address identify a client for routing.")
-	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing.")
+	s.Int(&r.IPPrefix4, "ip-prefix4", "BITS", "How many leading bits of an IPv4 address identify a client for routing and for --handshake-rate-prefix.")
+	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing and for the limits per address.")
 	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a server that has just become healthy gets its full share of "+
 		"new sessions. 0 disables slow start.").Typical(30 * time.Second)
 	s.String(&r.RouteCookie, "route-cookie", "NAME", "Name of the cookie that your previous proxy used to keep users on their "+
