@@ -169,8 +169,9 @@ func (b *Balancer) answerUpgrade(ctx *fasthttp.RequestCtx, rq *request, o *outco
 		return
 	}
 	defer b.recordOwnAnswer(rq, o.why, byBalancer)
-	if rq.wait.socket != nil {
-		b.replyAndPark(ctx, rq.wait.socket, o.reply)
+	if s := rq.wait.socket; s != nil {
+		s.wasToldOfLoss = s.wasToldOfLoss || o.why == ReasonNotMoved
+		b.replyAndPark(ctx, s, o.reply)
 		return
 	}
 	headers.ResetResponse(ctx)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
@@ -21,17 +23,7 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			proc.NeedMachine(t)
-			s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
-			other := s.cloud.Balancer("other", "--slow-start", "0s")
-			poller := wire.New(t, other.URL())
-			poller.MustHandshake()
-			poller.MustConnect()
-			poller.MustSubscribe(news)
-			unused := wire.MustOpen(t, s.front.URL(), "")
-			s.add(1)
-			s.covered()
-			other.Takes(s.comets[1].Name)
-
+			s, poller, unused := openUnusedSocket(t)
 			if c.isKilled {
 				s.comets[0].Kill()
 			} else {
@@ -44,11 +36,7 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 				s.again(0)
 			}
 
-			reply, _, err := unused.Ask(fmt.Sprintf(`[{"channel":"/meta/connect","id":"c","clientId":%q,"connectionType":"websocket",`+
-				`"advice":{"timeout":0}}]`, poller.ClientID), "c", proc.Patience)
-			if err != nil {
-				t.Fatal(err)
-			}
+			reply := connectOn(t, unused, poller.ClientID)
 			if c.isKilled {
 				if reply.Error != "402::session_unknown" {
 					t.Errorf("got the error %q, want the session to be unknown", reply.Error)
@@ -65,6 +53,57 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnusedWebSocketIsClosedIfItIgnoresTheLossOfItsSession(t *testing.T) {
+	proc.NeedMachine(t)
+	s, poller, unused := openUnusedSocket(t)
+	s.drainPoller(poller)
+	if _, err := poller.Disconnect(); err != nil {
+		t.Fatal(err)
+	}
+	s.comets[0].Kill()
+	s.front.Drops(s.comets[0].Name)
+
+	const replies = 18 // One follows the search, and the balancer's limit allows for the others.
+	for range replies {
+		if reply := connectOn(t, unused, poller.ClientID); reply.Error != "402::session_unknown" {
+			t.Fatalf("got the error %q, want the session to be unknown", reply.Error)
+		}
+	}
+	if code, _, err := unused.AwaitClose(proc.Patience); code != websocket.CloseServiceRestart {
+		t.Errorf("got the close code %d and %v, want %d", code, err, websocket.CloseServiceRestart)
+	}
+	if n := s.front.Counter("halley_balancer_tunnels_closed_total", `reason="silent"`); n != 0 {
+		t.Error("the WebSocket was closed only for its silence")
+	}
+}
+
+// openUnusedSocket starts two comets. The first has the poller's session and the WebSocket, each through a balancer of its own.
+func openUnusedSocket(t *testing.T) (s *scene, poller *wire.Client, unused *wire.Socket) {
+	t.Helper()
+	s = openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
+	other := s.cloud.Balancer("other", "--slow-start", "0s")
+	poller = wire.New(t, other.URL())
+	poller.MustHandshake()
+	poller.MustConnect()
+	poller.MustSubscribe(news)
+	unused = wire.MustOpen(t, s.front.URL(), "")
+	s.add(1)
+	s.covered()
+	other.Takes(s.comets[1].Name)
+	return s, poller, unused
+}
+
+// connectOn returns the reply to a connect that is not held.
+func connectOn(t *testing.T, socket *wire.Socket, clientID string) wire.Message {
+	t.Helper()
+	connect := fmt.Sprintf(`[{"channel":"/meta/connect","id":"c","clientId":%q,"connectionType":"websocket","advice":{"timeout":0}}]`, clientID)
+	reply, _, err := socket.Ask(connect, "c", proc.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply
 }
 
 // drainPoller drains the first comet, and has a client poll until the second one has its session.
