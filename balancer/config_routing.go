@@ -10,7 +10,8 @@ import (
 
 // Routing says how to choose a comet, in addition to [Config.Keys] and [Config.Place].
 type Routing struct {
-	// IPPrefix4 and IPPrefix6 are how many leading bits of a client's address are used for routing.
+	// IPPrefix4 and IPPrefix6 are how many leading bits of a client's address are used for routing
+	// and for [Admission.HandshakeRatePrefix]. IPPrefix6 also applies to the other limits per address.
 	// Shorter prefixes keep clients whose address changes within a network on their comet, but send
 	// whole networks to one comet. Defaults 32, the whole address, and 64: IPv6 hosts take a new
 	// address within their /64 at least daily.
