@@ -170,7 +170,7 @@ func (b *Balancer) answerUpgrade(ctx *fasthttp.RequestCtx, rq *request, o *outco
 	}
 	defer b.recordOwnAnswer(rq, o.why, byBalancer)
 	if s := rq.wait.socket; s != nil {
-		s.wasToldOfLoss = s.wasToldOfLoss || o.why == ReasonNotMoved
+		s.reattach.wasToldOfLoss = s.reattach.wasToldOfLoss || o.why == ReasonNotMoved
 		b.replyAndPark(ctx, s, o.reply)
 		return
 	}

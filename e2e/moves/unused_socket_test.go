@@ -27,7 +27,7 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 			if c.isKilled {
 				s.comets[0].Kill()
 			} else {
-				s.drainPoller(poller)
+				s.drainPoller(poller, 0)
 				s.comets[0].Stop(proc.Patience)
 			}
 			s.front.Drops(s.comets[0].Name)
@@ -55,10 +55,37 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 	}
 }
 
+// After an upgrade, a clientId names a comet that had ended before the balancer started.
+func TestUnusedWebSocketFindsASessionWithAnUnknownTag(t *testing.T) {
+	proc.NeedMachine(t)
+	s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
+	poller := wire.New(t, s.front.URL())
+	poller.MustHandshake()
+	poller.MustConnect()
+	s.add(1)
+	s.covered()
+	s.drainPoller(poller, 0)
+	s.comets[0].Stop(proc.Patience)
+
+	late := s.cloud.Balancer("late", "--slow-start", "0s")
+	late.Takes(s.comets[1].Name)
+	unused := wire.MustOpen(t, late.URL(), "")
+	s.add(1)
+	s.covered()
+	late.Takes(s.comets[2].Name)
+	s.drainPoller(poller, 1)
+	s.comets[1].Stop(proc.Patience)
+	late.Drops(s.comets[1].Name)
+
+	if reply := connectOn(t, unused, poller.ClientID); !reply.Successful {
+		t.Errorf("got the error %q, want the session to continue", reply.Error)
+	}
+}
+
 func TestUnusedWebSocketIsClosedIfItIgnoresTheLossOfItsSession(t *testing.T) {
 	proc.NeedMachine(t)
 	s, poller, unused := openUnusedSocket(t)
-	s.drainPoller(poller)
+	s.drainPoller(poller, 0)
 	if _, err := poller.Disconnect(); err != nil {
 		t.Fatal(err)
 	}
@@ -106,14 +133,15 @@ func connectOn(t *testing.T, socket *wire.Socket, clientID string) wire.Message 
 	return reply
 }
 
-// drainPoller drains the first comet, and has a client poll until the second one has its session.
-func (s *scene) drainPoller(poller *wire.Client) {
+// drainPoller drains the comet with an index, and has a client poll until the next comet has its session.
+func (s *scene) drainPoller(poller *wire.Client, index int) {
 	s.Helper()
-	s.runCommand("drain", s.comets[0].Name)
+	next := s.comets[index+1]
+	s.runCommand("drain", s.comets[index].Name)
 	proc.Until(s.T, proc.Patience, "the session has moved", func() error {
 		poller.MustConnect()
-		if s.comets[1].Sessions() == 0 {
-			return fmt.Errorf("%s has no session", s.comets[1].Name)
+		if next.Sessions() == 0 {
+			return fmt.Errorf("%s has no session", next.Name)
 		}
 		return nil
 	})
