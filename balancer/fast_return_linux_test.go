@@ -49,28 +49,28 @@ func TestReturningWebSocketsWaitInTheirLoop(t *testing.T) {
 	testenv.NeedFiles(t)
 	t.Parallel()
 	b, victim, survivor, open := gatedFleet(t, bayeuxSocket(sticky.NewTag))
+	// The last client shares the first one's address. That keeps it at the end of the queue, also when the server gets more places.
+	const last = returningClients - 1
 	var conns []*websocket.Conn
 	for i := range returningClients {
-		conn := b.dial("/cometd", b.cookieOf(victim), fromClient(i))
+		conn := b.dial("/cometd", b.cookieOf(victim), fromClient(i%last))
 		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 		conns = append(conns, conn)
 	}
 	b.admission.expectReturns(returningClients)
 	victim.kill()
 	b.untilState(victim, lifecycle.Down) // until then, a handshake may be routed to it
-	last := len(conns) - 1
+	arrived := func() int { return resourcesOf(b.comet(survivor)).handshakes.Status().Waiting + survivor.requests() }
 	for i, conn := range conns {
 		readReply(t, conn)
-		if i == last { // it must be among those that wait
-			b.until("there is a queue", func() bool { return resourcesOf(b.comet(survivor)).handshakes.Status().Waiting > 0 })
+		if i == 1 || i == last { // The first client must get a place, and the last one must find all others there.
+			b.until("the earlier clients have arrived", func() bool { return arrived() == i })
 		}
 		writeSocket(t, conn, "3", "/meta/handshake", "")
 	}
 	b.awaitQueue(survivor, "moved")
 	conns[last].Close()
-	b.until("the one that has left is forgotten", func() bool {
-		return resourcesOf(b.comet(survivor)).handshakes.Status().Waiting+survivor.requests() == last
-	})
+	b.until("the one that has left is forgotten", func() bool { return arrived() == last })
 	open()
 	for _, conn := range conns[:last] {
 		if r := readReply(t, conn); !r.Successful {
