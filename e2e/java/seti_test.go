@@ -81,7 +81,7 @@ func startGoWith(t *testing.T, env []string, name, address string, cloud ...stri
 			events = append(events, e)
 		}
 	}})
-	s.do(command{Do: "users"}, nil) // it listens
+	s.do(command{Do: "users"}, nil) // It responds when it is ready.
 	return s
 }
 

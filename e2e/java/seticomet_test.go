@@ -67,6 +67,7 @@ func runComet(address, secret string, cloud []string) error {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer stop()
+		n.Server().WaitReady() // Until then, the comet may decline the handshakes that follow a command.
 		for in := json.NewDecoder(os.Stdin); ; {
 			var c command
 			if in.Decode(&c) != nil { // "stop", or the end
