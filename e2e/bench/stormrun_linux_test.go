@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,13 +69,21 @@ func (s storm) measure(t *testing.T, p proxy) map[string]float64 {
 	cpuForEach := func(u []rig.Usage) float64 {
 		return float64((u[1].CPU-u[0].CPU)-(u[2].CPU-u[1].CPU)) / float64(time.Microsecond) / float64(fault.Hit)
 	}
-	return map[string]float64{
+	figures := map[string]float64{
 		s.name + "/all": fault.Back.Max, s.name + "/half": fault.Back.P50,
 		s.name + "/cpu": cpuForEach(proxyUsage), s.name + "/comets": cpuForEach(cometUsage),
 		s.name + "/memory": each(proxyUsage[0].Resident, proxyUsage[1].Resident, fault.Hit),
-		s.name + "/p99":    bystander.p99(t, killed, killed.Add(took)),
 	}
+	if survivorMarkedDown.MatchString(front.Log()) {
+		t.Logf("the bystander's latency is left out, because HAProxy closed the connections to a surviving comet:\n%s", front.Log())
+		return figures
+	}
+	figures[s.name+"/p99"] = bystander.p99(t, killed, killed.Add(took))
+	return figures
 }
+
+// survivorMarkedDown matches HAProxy's log if errors in the storm have made it mark a live comet down. The killed comet is s0.
+var survivorMarkedDown = regexp.MustCompile(`Server cometd/s[12] is DOWN, reason: Health analyze`)
 
 func usageOf(t *testing.T, all ...*proc.Process) (total rig.Usage) {
 	t.Helper()
