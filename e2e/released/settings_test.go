@@ -141,7 +141,7 @@ var (
 var needed = map[string]string{
 	"--comets": "http://127.0.0.1:8081", "--name": "a", "--trusted-proxies": "127.0.0.1",
 	"--at": "10s", "--every": "10s", "--login": "/login", "--store-dir": "store", "--claim": "role=admin",
-	"--publish-with": "cat", "--fields": `{"ext":{}}`,
+	"--publish-with": "cat", "--subscribe-with": "cat", "--fields": `{"ext":{}}`,
 }
 
 // conflict matches an error about a combination of flags, such as "only works with --compose", or about a variable that
