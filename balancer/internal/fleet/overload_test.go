@@ -15,15 +15,20 @@ func TestTimeoutsDoNotMakeServerErrorsLasting(t *testing.T) {
 		b := newBench(t, nil, "http://c0:80", "http://c1:80 weight=0") // The second is no witness, so the first stays in service.
 		b.run()
 		busy := b.comet("c0:80")
+		hasOnlyBriefErrors := func() bool {
+			b.fleet.mu.Lock()
+			defer b.fleet.mu.Unlock()
+			return busy.hasOnlyBriefErrors()
+		}
 		b.fails("c0:80", errSilent)
 		b.after(evidenceTime)
 		b.fails("c0:80", responds(healthcheck.Unavailable))
-		b.after(witnessTime - time.Second)
-		if busy.RefusesChecks() {
+		b.after(briefErrorTime - time.Second)
+		if !hasOnlyBriefErrors() {
 			t.Error("status 503 counts after 2 s, want it to count only after 3 s")
 		}
-		b.after(witnessTime)
-		if !busy.RefusesChecks() {
+		b.after(briefErrorTime)
+		if hasOnlyBriefErrors() {
 			t.Error("status 503 does not count after 5 s, want it to count after 3 s")
 		}
 	})

@@ -24,7 +24,7 @@ func TestWebSocketThatHasFailedEverywhereStaysAtItsServer(t *testing.T) {
 		leavesAfterFailureAt := func(addr string) bool {
 			const retry = 1
 			b.fleet.BeginHandshake(b.comet(addr), testClient(1), retry).End(HandshakeError)
-			return b.fleet.Snapshot().Shuns(b.comet(addr), testKey(1), retry)
+			return b.fleet.Shuns(b.comet(addr), testKey(1), retry)
 		}
 		if first, last := leavesAfterFailureAt("c0:80"), leavesAfterFailureAt("c1:80"); !first || last {
 			t.Errorf("it leaves the first server: %v, the last: %v; want true and false", first, last)

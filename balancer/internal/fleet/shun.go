@@ -16,17 +16,25 @@ func (s *Snapshot) hasRefugeFor(address uint64) bool {
 }
 
 // Shuns reports whether a handshake of a client at an address should go to another server than c.
-func (s *Snapshot) Shuns(c *Comet, address uint64, retry RetryKey) bool {
-	o := routeOptions{retry: retry}
+func (f *Fleet) Shuns(c *Comet, address uint64, retry RetryKey) bool {
+	s, o := f.Snapshot(), f.currentRouteOptions()
+	if o.keys.isOnlyIP() {
+		return c.IsAvoided() && c != o.sessionServerOf(s, address)
+	}
+	o.retry = retry
 	isShunnedByAll := c.IsAvoided() && s.HasBetter(c)
 	isShunnedByAddress := c.failsAddress(address) && s.hasRefugeFor(address)
 	return isShunnedByAll || isShunnedByAddress || o.retriesElsewhere(c, s)
 }
 
-// shunFailures prepares the options for one request. Sessions that exist are not affected.
+// shunFailures prepares the options for one request. Sessions that exist are not affected, so nothing is shunned if a new
+// session must be where its address leads.
 func (o *routeOptions) shunFailures(r *RoutingKeys, s *Snapshot) {
+	if o.keys.isOnlyIP() {
+		return
+	}
 	if r.Handshake || r.Rehandshake {
-		o.retry = o.retryKeyOf(r, r.Cookie)
+		o.retry = o.retryKeyOf(r, s, r.Cookie)
 	}
 	if s.hasFailedAddress && (r.beginsSession() || r.IsForApplication()) {
 		o.address = o.prefixes.Key(r.IP)
