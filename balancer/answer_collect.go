@@ -1,0 +1,42 @@
+package balancer
+
+import (
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+)
+
+// This file reads a Bayeux response in full, whatever its framing and the client's version of HTTP, because the balancer must inspect it.
+
+// maxCollectedAnswer is the longest body that is collected. A longer one is streamed unchanged.
+const maxCollectedAnswer = 16 << 20
+
+// collectAnswer is like relayAnswer. If the answer is whole, its body is in the client's response, and will be sent with a length.
+// The caller may then change it, and calls done itself.
+func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]byte) bool) (isWhole bool, fail *upstream.Failure) {
+	isStreamed := false
+	doneIfStreamed := func() {
+		if isStreamed {
+			done()
+		}
+	}
+	rq.rec.isCollected = true
+	fail = relayAnswer(rq.ctx, w, &rq.conf.Limits, &rq.rec, doneIfStreamed, denied)
+	rq.rec.isCollected = false
+	if fail != nil {
+		return false, fail
+	}
+	isStreamed = rq.ctx.Hijacked() || rq.ctx.Response.IsBodyStream()
+	if !isStreamed {
+		dropTrailers(&rq.ctx.Response.Header)
+	}
+	return !isStreamed, nil
+}
+
+// dropTrailers keeps fasthttp from sending chunks, which it would do even for HTTP/1.0.
+func dropTrailers(h *fasthttp.ResponseHeader) {
+	for _, name := range h.PeekTrailerKeys() {
+		h.DelBytes(name)
+	}
+	h.Del(fasthttp.HeaderTrailer)
+}

@@ -1,0 +1,66 @@
+package balancer
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+const (
+	repeatedHandshake = `[{"id":"9","channel":"/meta/handshake","supportedConnectionTypes":["websocket","long-polling","callback-polling"],"advice":{"timeout":60000}}]`
+	offerOfWebSocket  = `[{"channel":"/meta/handshake","successful":true,"clientId":"s","supportedConnectionTypes":["websocket"],"advice":{"timeout":9}}]`
+	fallbackAdvice    = `"advice":{"interval":0,"timeout":0,"maxInterval":5000}`
+)
+
+func TestWhichHandshakesGetTheFallbackAdvice(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		request, version, framing, headers string
+		isAmended                          bool
+	}{
+		"a repeated one":         {repeatedHandshake, "1.1", "length", "", true},
+		"in chunks for HTTP/1.0": {repeatedHandshake, "1.0", "chunks", "", true},
+		"a first one":            {strings.Replace(repeatedHandshake, `"9"`, `"1"`, 1), "1.1", "length", "", false},
+		"another library's":      {strings.Replace(repeatedHandshake, `"advice"`, `"ext"`, 1), "1.1", "length", "", false},
+		"a compressed reply":     {repeatedHandshake, "1.1", "length", "Content-Encoding: stored\r\n", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				server := newFakeComet(t, "a", answerInFraming(c.framing, "ETag: \"1\"\r\n"+c.headers, offerOfWebSocket))
+				b := startWithFastPathIf(t, true, quickConfig(), server)
+				res, got := b.postInVersion(c.version, c.request)
+				want, wantTag := offerOfWebSocket, `"1"`
+				if c.isAmended {
+					want, wantTag = strings.Replace(want, `"advice":{"timeout":9}`, fallbackAdvice, 1), ""
+				}
+				if tag := res.Header.Get("ETag"); got != want || tag != wantTag {
+					t.Errorf("got %s with the ETag %q, want %s with %q", got, tag, want, wantTag)
+				}
+				if cookieIn(res.Header, "BAYEUX_BROWSER") == "" {
+					t.Errorf("got the headers %v, want a browser cookie", res.Header)
+				}
+				b.until("the handshake is counted", func() bool { return b.scrape("requests_total") == 1 })
+			})
+		})
+	}
+}
+
+func TestFallbackAdviceInJSONPFromAServerThatCompresses(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Accept-Encoding") != "" {
+				w.Header().Set("Content-Encoding", "br")
+			}
+			w.Write([]byte("cb(" + offerOfWebSocket + ")"))
+		})
+		b := startWithFastPathIf(t, true, quickConfig(), server)
+		got := b.get("/cometd?jsonp=cb&message="+url.QueryEscape(repeatedHandshake), "Accept-Encoding: br").body
+		if !strings.Contains(got, "cb([") || !strings.Contains(got, fallbackAdvice) {
+			t.Errorf("got %s, want a script with %s", got, fallbackAdvice)
+		}
+	})
+}
