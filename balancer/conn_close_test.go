@@ -129,6 +129,27 @@ func TestLingeringLocksNobodyOut(t *testing.T) {
 	})
 }
 
+// A connection that speaks plain HTTP at a TLS port is spared for its first second, like any whose TLS handshake is in progress.
+func TestLingeringSenderDoesNotStayNew(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		cfg := DefaultConfig()
+		cfg.MaxConns = 1
+		b := startOverTLS(t, cfg, redirectingServer(t))
+		sender := testenv.Dial(t, b.addr)
+		io.WriteString(sender, longUploadHead)
+		for range 8 {
+			time.Sleep(evictionAge / 4)
+			io.WriteString(sender, "*")
+		}
+		next := b.open()
+		io.WriteString(next, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
+		if status, _, err := readPage(next); status != http.StatusFound {
+			t.Errorf("the next client got status %d and %v, want the redirect", status, err)
+		}
+	})
+}
+
 func TestLingeringFreesItsWorkerBeforeItWaits(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {

@@ -39,8 +39,8 @@ func TestApplicationRequestsBothWays(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			servers := []*tap{newTap(t), newTap(t)}
-			loop := startPath(t, true, servers, change)
-			handler := startPath(t, false, servers, change)
+			loop := startPath(t, true, everythingOverTLS, servers, change)
+			handler := startPath(t, false, everythingOverTLS, servers, change)
 			draw := exchangeDraw{Rand: rand.New(rand.NewPCG(uint64(seed), 1))}
 			for _, c := range loop.fleet.Snapshot().Comets {
 				draw.cookies = append(draw.cookies, sticky.Repin(c.NameTag, "0123456789ABCDEFGH"))
@@ -60,7 +60,7 @@ func TestApplicationRequestsBothWays(t *testing.T) {
 }
 
 // varying matches what differs between any two balancers: the random part of a cookie, request IDs, and times.
-var varying = regexp.MustCompile(`((?:HALLEY_SERVER|BAYEUX_BROWSER)=\w{8})\w{18}|(X-Request-Id: )[\w-]{16,}|("(?:time|seconds|waited|request_id)":)[^,}]+`)
+var varying = regexp.MustCompile(`((?:HALLEY_SERVER\w*|BAYEUX_BROWSER)=\w{8})\w{18}|(X-Request-Id: )[\w-]{16,}|("(?:time|seconds|waited|request_id)":)[^,}]+`)
 
 func mustBeAlike(t *testing.T, inLoop, inHandler string) {
 	t.Helper()
@@ -79,7 +79,7 @@ type comparedPath struct {
 	br      *bufio.Reader
 }
 
-func startPath(t *testing.T, hasLoops bool, servers []*tap, change func(*Config)) *comparedPath {
+func startPath(t *testing.T, hasLoops, isSecure bool, servers []*tap, change func(*Config)) *comparedPath {
 	cfg := quickConfig()
 	cfg.CheckInterval = time.Hour
 	cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
@@ -94,7 +94,7 @@ func startPath(t *testing.T, hasLoops bool, servers []*tap, change func(*Config)
 	if !hasLoops {
 		b.fast = nil
 	}
-	p := &comparedPath{testBalancer: startBalancer(t, b), servers: servers}
+	p := &comparedPath{testBalancer: startBalancerOverTLSIf(t, b, isSecure), servers: servers}
 	p.until("all servers take clients", func() bool { return b.Ready() && b.fleet.Snapshot().NumAccepting() == len(servers) })
 	if hasLoops {
 		p.syncLoops()
