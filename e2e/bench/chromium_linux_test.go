@@ -61,7 +61,7 @@ func waitingInChromium(t *testing.T, p proxy, transport string, first, clients i
 	comet := cloud.New(t).Comet("comet-1", flags...)
 	server, addr := comet.Process, netip.MustParseAddrPort(comet.Listen)
 	if p.start != nil {
-		server, addr = p.start(t, []string{comet.Listen}, file)
+		server, addr = p.start(t, []string{comet.Listen}, tlsFiles{certificate: file})
 	}
 	defer func() {
 		server.Stop(proc.Patience)

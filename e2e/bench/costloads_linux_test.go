@@ -11,6 +11,8 @@ type costLoad struct {
 	perWindow    int // chosen so that a window takes about a tenth of a second
 	prepare      preparation
 	timesHAProxy float64 // the target, as in sideRow
+
+	hasSecureBackends bool
 }
 
 // preparation returns a function that runs one window of count operations.
@@ -22,7 +24,7 @@ var costLoads = []costLoad{
 	{name: "bayeux-chunks", text: "a Bayeux response of 10 KB in chunks", perWindow: 500, prepare: exchanges(16, rig.ChunkedBayeux)},
 	{name: "pages", text: "an empty application request", perWindow: 1000, prepare: onOpen(64, rig.Page), timesHAProxy: 1.25},
 	{name: "browser", text: "a browser's request, with a response of 2 KB", perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1.25},
-	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie)},
+	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie), timesHAProxy: 2.2},
 	{name: "upload", text: "an upload of 20 KB", perWindow: 500, prepare: exchanges(16, rig.Upload)},
 	{name: "download", text: "a download of 100 KB", perWindow: 300, prepare: exchanges(16, rig.Download)},
 	{name: "chunks", text: "a download of 1 MB in chunks", perWindow: 40, prepare: exchanges(8, rig.ChunkedDownload), timesHAProxy: 1.5},
@@ -34,6 +36,8 @@ var costLoads = []costLoad{
 	{name: "tls-connections", text: "TLS: a new connection with one request", isSecure: true, perWindow: 50, prepare: newConnections, timesHAProxy: 1},
 	{name: "tls-resumed", text: "TLS: the same with a resumed TLS session", isSecure: true, perWindow: 50, prepare: resumedConnections, timesHAProxy: 1},
 	{name: "tls-websockets", text: "TLS: a new WebSocket with one round trip", isSecure: true, perWindow: 50, prepare: newWebSockets, timesHAProxy: 1.2},
+	{name: "servers-tls-browser", text: "TLS to the servers: a browser's request", hasSecureBackends: true, perWindow: 500, prepare: exchanges(64, rig.BrowserPage)},
+	{name: "servers-tls-upload", text: "TLS to the servers: an upload of 20 KB", hasSecureBackends: true, perWindow: 100, prepare: exchanges(16, rig.Upload)},
 }
 
 const (

@@ -65,6 +65,7 @@ func (l costLoad) measure(t *testing.T, all []proxy, windows int) (figures []map
 	var runners []*runner
 	for _, p := range all {
 		p.secure = l.isSecure
+		p.hasSecureBackends = l.hasSecureBackends
 		s := setUp(t, p)
 		defer s.close()
 		runners = append(runners, &runner{stage: s, window: l.prepare(s, l.perWindow)})

@@ -63,7 +63,7 @@ func cometdBehind(p proxy) func(*testing.T) (string, *proc.Process) {
 			}
 			backends = append(backends, u.Host)
 		}
-		running, addr := p.start(t, backends, "")
+		running, addr := p.start(t, backends, tlsFiles{})
 		t.Cleanup(func() { running.Stop(proc.Patience) }) // nginx's workers would outlive a kill
 		return "http://" + addr.String() + "/cometd", second.Process
 	}

@@ -29,10 +29,25 @@ type proxy struct {
 	column string // of the table
 	start  starter
 	secure bool // its clients speak TLS
+
+	hasSecureBackends bool
 }
 
-// starter starts a proxy in front of backends; with the file of a certificate and its key it speaks TLS.
-type starter func(tb testing.TB, backends []string, certificate string) (p *proc.Process, addr netip.AddrPort)
+// starter starts a proxy in front of backends.
+type starter func(tb testing.TB, backends []string, files tlsFiles) (p *proc.Process, addr netip.AddrPort)
+
+// tlsFiles say on which sides a proxy speaks TLS. Each may be empty.
+type tlsFiles struct {
+	certificate string // with its key, for the clients
+	authority   string // of the backends' certificate
+}
+
+func (f tlsFiles) urlOf(backend string) string {
+	if f.authority != "" {
+		return "https://" + backend
+	}
+	return "http://" + backend
+}
 
 const (
 	ourColumn  = "balancer"
@@ -76,12 +91,19 @@ func proxiesWith(t *testing.T, haproxyConfig, nginxConfig string) []proxy {
 
 // startBalancer starts a balancer with more flags than it needs.
 func startBalancer(path string, more ...string) starter {
-	return func(tb testing.TB, backends []string, certificate string) (*proc.Process, netip.AddrPort) {
+	return func(tb testing.TB, backends []string, files tlsFiles) (*proc.Process, netip.AddrPort) {
 		tb.Helper()
 		ports := filepath.Join(tb.TempDir(), "ports")
-		args := []string{"serve", "--name", "bench", "--listen", testenv.Addr(tb), "--comets", "http://" + strings.Join(backends, ",http://"), "--port-file", ports}
-		if certificate != "" {
-			args = append(args, "--tls-cert", certificate, "--tls-key", certificate)
+		var urls []string
+		for _, backend := range backends {
+			urls = append(urls, files.urlOf(backend))
+		}
+		args := []string{"serve", "--name", "bench", "--listen", testenv.Addr(tb), "--comets", strings.Join(urls, ","), "--port-file", ports}
+		if files.certificate != "" {
+			args = append(args, "--tls-cert", files.certificate, "--tls-key", files.certificate)
+		}
+		if files.authority != "" {
+			args = append(args, "--comet-ca", files.authority)
 		}
 		p := proc.Start(tb, proc.Spec{
 			Name: "balancer", Path: path, Env: []string{"GOMAXPROCS=2"},
@@ -93,7 +115,7 @@ func startBalancer(path string, more ...string) starter {
 
 // startOther starts a program with its configuration of testdata/bench.
 func startOther(path, config string, args ...string) starter {
-	return func(tb testing.TB, backends []string, certificate string) (*proc.Process, netip.AddrPort) {
+	return func(tb testing.TB, backends []string, files tlsFiles) (*proc.Process, netip.AddrPort) {
 		tb.Helper()
 		root, err := proc.Root()
 		if err != nil {
@@ -109,7 +131,7 @@ func startOther(path, config string, args ...string) starter {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		err = form.Execute(file, map[string]any{"Listen": addr, "Dir": dir, "Certificate": certificate, "Backends": backends})
+		err = form.Execute(file, map[string]any{"Listen": addr, "Dir": dir, "Certificate": files.certificate, "Authority": files.authority, "Backends": backends})
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -235,14 +257,17 @@ func setUp(tb testing.TB, p proxy) *stage {
 	for _, b := range s.backends {
 		addrs = append(addrs, b.addr)
 	}
-	for i := range 16_384 {
-		s.cookies = append(s.cookies, sticky.NewCookie(sticky.NameTag("http://"+addrs[i%len(addrs)])))
-	}
-	file := ""
+	var files tlsFiles
 	if p.secure {
-		file, s.tls = certificate(tb), &rig.TLS{}
+		files.certificate, s.tls = certificate(tb), &rig.TLS{}
 	}
-	s.proxy, s.addr = p.start(tb, addrs, file)
+	if p.hasSecureBackends {
+		addrs, files.authority = offerTLS(tb, addrs)
+	}
+	for i := range 16_384 {
+		s.cookies = append(s.cookies, sticky.NewCookie(sticky.NameTag(files.urlOf(addrs[i%len(addrs)]))))
+	}
+	s.proxy, s.addr = p.start(tb, addrs, files)
 	proc.Until(tb, proc.Patience, p.column+" answers", func() error {
 		c, err := s.connect(8)
 		if err != nil {

@@ -41,7 +41,7 @@ func (s storm) measure(t *testing.T, p proxy) map[string]float64 {
 	if s.isSecure {
 		scheme, file = "https", certificate(t)
 	}
-	front, addr := p.start(t, backends, file)
+	front, addr := p.start(t, backends, tlsFiles{certificate: file})
 	url := scheme + "://" + addr.String() + cloud.Path
 	bystander := startBystander(t, url, comets[0])
 	awaitFault, awaitReport := s.startClients(t, url, file)
