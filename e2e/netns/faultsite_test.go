@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"text/template"
@@ -111,7 +112,8 @@ func (s *faultSite) run(t *testing.T, row faultRow, proxy string) *chaos.Report 
 	comet, url := proc.Program(t, "comet"), "http://"+proxyAddr+r.path
 	proc.Until(t, proc.Patience, "the proxy serves", func() error { return ip("netns exec " + s.namespace + " " + comet + " health " + url) })
 	var out strings.Builder
-	tool := s.start(t, func(line string) { out.WriteString(line) }, proc.Program(t, "faultcrowd"), "-lasts", row.lasts.String(), "-marker", marker, url)
+	tool := s.start(t, func(line string) { out.WriteString(line) }, proc.Program(t, "faultcrowd"),
+		"-lasts", row.lasts.String(), "-quiet="+strconv.FormatBool(row.isQuiet), "-marker", marker, url)
 	testenv.Until(t, time.Minute, "the fault is due", func() bool { return strings.Contains(tool.Log(), marker) })
 	row.cause(r)
 	var report chaos.Report
@@ -164,6 +166,15 @@ func (r *faultRun) victim() cometdServer { return r.servers[len(r.servers)-1] }
 // iptables changes the packet filter of the proxy's namespace.
 func (r *faultRun) iptables(args string) {
 	r.must(ip(fmt.Sprintf("netns exec %s iptables %s", r.site.namespace, args)))
+}
+
+// visit sends a handshake with the cookies of the numbered visitors, as a page does when it opens. The response does not matter.
+func (r *faultRun) visit(jars string, visitors int) {
+	for n := range visitors {
+		jar := filepath.Join(jars, strconv.Itoa(n))
+		r.site.start(r.T, nil, "curl", "-s", "-b", jar, "-c", jar, "-H", "Content-Type: application/json", "-d",
+			`[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`, "http://"+proxyAddr+r.path).Wait(proc.Patience)
+	}
 }
 
 // sicken gives the running servers a kind of Sickness.java.

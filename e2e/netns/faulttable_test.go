@@ -24,6 +24,7 @@ type faultRow struct {
 	healthPage string        // what the proxy checks in place of the Bayeux endpoint
 	kills      bool          // the victim's clients must lose their sessions; otherwise nobody should
 	isOnTomcat bool
+	isQuiet    bool // nothing is published during the fault, and no new user arrives
 	cause      func(*faultRun)
 }
 
@@ -49,6 +50,17 @@ var faultRows = []faultRow{
 		r.sicken("HEALTH_PAGE", r.servers...)
 		time.Sleep(6 * time.Second)
 		r.sicken("NONE", r.servers...)
+	}},
+	{name: "brief-errors", lasts: 9 * time.Second, servers: 3, isQuiet: true, cause: func(r *faultRun) {
+		const visitors = 9 // enough for each server to get some
+		jars := r.TempDir()
+		r.visit(jars, visitors)
+		r.sicken("BAD_GATEWAY", r.victim())
+		end := time.After(2 * time.Second)
+		time.Sleep(1200 * time.Millisecond)
+		r.visit(jars, visitors)
+		<-end
+		r.sicken("NONE", r.victim())
 	}},
 	{name: "handshakes-fail", lasts: 15 * time.Second, servers: 3, cause: func(r *faultRun) { r.sicken("LOGINS_THROW", r.victim()) }},
 	{name: "handshakes-hang", lasts: 15 * time.Second, servers: 3, cause: func(r *faultRun) { r.sicken("LOGINS_HANG", r.victim()) }},

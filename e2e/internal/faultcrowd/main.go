@@ -17,6 +17,7 @@ func main() {
 	const leadTime = 3 * time.Second
 	lasts := flag.Duration("lasts", 0, "How long to publish after the fault.")
 	marker := flag.String("marker", "", "The text to log when the fault is due.")
+	isQuiet := flag.Bool("quiet", false, "Publish only every 10 s, and let no new users arrive.")
 	flag.Parse()
 
 	cfg := chaos.DefaultConfig()
@@ -28,6 +29,11 @@ func main() {
 	cfg.Grace = 12 * time.Second
 	cfg.Duration = leadTime + *lasts
 	cfg.Plan = []chaos.Planned{{At: leadTime, Act: chaos.Command("true # " + *marker)}}
+	if *isQuiet {
+		cfg.Rooms = 1
+		cfg.Rate = 0.1
+		cfg.Arrivals = 0
+	}
 	cfg.Log = func(line string) { log.Print(line) }
 	report, err := chaos.Run(context.Background(), cfg)
 	if err == nil {

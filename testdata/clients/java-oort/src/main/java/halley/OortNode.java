@@ -1,5 +1,6 @@
 package halley;
 
+import jakarta.servlet.DispatcherType;
 import jakarta.servlet.GenericServlet;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.ServletRequest;
@@ -10,6 +11,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -28,6 +30,7 @@ import org.cometd.server.http.JSONPHttpTransport;
 import org.cometd.server.http.jakarta.CometDServlet;
 import org.cometd.server.websocket.jetty.JettyWebSocketTransport;
 import org.eclipse.jetty.client.HttpClient;
+import org.eclipse.jetty.ee10.servlet.FilterHolder;
 import org.eclipse.jetty.ee10.servlet.ServletContextHandler;
 import org.eclipse.jetty.ee10.servlet.ServletHolder;
 import org.eclipse.jetty.server.Context;
@@ -84,6 +87,9 @@ public final class OortNode {
         cometd.setAsyncSupported(true);
         cometd.setInitOrder(1);
         context.addServlet(cometd, "/cometd/*");
+        FilterHolder sickness = new FilterHolder(Sickness.CURRENT::filter);
+        sickness.setAsyncSupported(true);
+        context.addFilter(sickness, "/cometd/*", EnumSet.of(DispatcherType.REQUEST));
         OortServlet oort = new OortServlet(url, options);
         ServletHolder holder = new ServletHolder(oort);
         holder.setInitOrder(2);

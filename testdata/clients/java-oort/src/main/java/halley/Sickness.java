@@ -1,5 +1,11 @@
 package halley;
 
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.ServletRequest;
+import jakarta.servlet.ServletResponse;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
@@ -16,6 +22,8 @@ final class Sickness implements BayeuxServer.Extension {
         NONE,
         /** The health page has status 503, and all else works. */
         HEALTH_PAGE,
+        /** New requests to the Bayeux endpoint get status 502. Held polls and open WebSockets continue. */
+        BAD_GATEWAY,
         /** The security policy throws an exception at each handshake. */
         LOGINS_THROW,
         /** Handshakes wait until the sickness ends. */
@@ -35,6 +43,14 @@ final class Sickness implements BayeuxServer.Extension {
 
     int healthStatus() {
         return kind == Kind.HEALTH_PAGE ? 503 : 200;
+    }
+
+    void filter(ServletRequest request, ServletResponse response, FilterChain chain) throws IOException, ServletException {
+        if (kind == Kind.BAD_GATEWAY) {
+            ((HttpServletResponse)response).setStatus(HttpServletResponse.SC_BAD_GATEWAY);
+        } else {
+            chain.doFilter(request, response);
+        }
     }
 
     boolean logIn() {
