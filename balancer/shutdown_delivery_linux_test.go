@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fasthttp/websocket"
+	"github.com/gorilla/websocket"
 )
 
 func TestStopEndsADetachedSessionOnlyIfItLacksMessages(t *testing.T) {

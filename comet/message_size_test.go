@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fasthttp/websocket"
+	"github.com/gorilla/websocket"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
