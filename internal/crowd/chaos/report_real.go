@@ -19,6 +19,9 @@ type RealClient struct {
 
 const realClientNotice = "The tool cannot see whether a fault hit a real client, and all of them may use one server. So break every server in turn."
 
+// The publisher and the real clients usually have one address, and so one server.
+const onlyRealClientsNotice = "With --clients 0, the run does not show whether the servers exchange messages. Check that with: comet health URL1 URL2"
+
 // IsReal reports whether the kind is that of a real client.
 func (k Kind) IsReal() bool { return k.RealClient > 0 }
 

@@ -65,6 +65,35 @@ func TestNoReportClaimsThatARealClientSurvived(t *testing.T) {
 	}
 }
 
+func TestReportOfRealClientsAloneSaysWhatWasNotTested(t *testing.T) {
+	t.Parallel()
+	for imitations, wantsNotice := range map[int]bool{0: true, 100: false} {
+		r := withRealClient(Deliveries{Delivered: 100})
+		r.Clients = imitations
+		var text, page strings.Builder
+		if err := errors.Join(r.Write(&text), r.WriteHTML(&page)); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []string{text.String(), page.String()} {
+			if strings.Contains(got, onlyRealClientsNotice) != wantsNotice {
+				t.Errorf("with %d imitated clients, got %s; want %q in it: %v", imitations, got, onlyRealClientsNotice, wantsNotice)
+			}
+		}
+	}
+}
+
+func TestChartsDrawIsolatedPoints(t *testing.T) {
+	t.Parallel()
+	var page strings.Builder
+	if err := sample().WriteHTML(&page); err != nil {
+		t.Fatal(err)
+	}
+	_, style, _ := strings.Cut(page.String(), ".field path {")
+	if style, _, _ = strings.Cut(style, "}"); !strings.Contains(style, "stroke-linecap: round") {
+		t.Errorf("the lines have the style %q, want round caps, without which a lone point is a tenth of a pixel wide", style)
+	}
+}
+
 func TestValuesThatIncludeRealClients(t *testing.T) {
 	t.Parallel()
 	got := slices.DeleteFunc(Expectable(), func(name string) bool {
