@@ -1,4 +1,4 @@
-# An image with both programs, /balancer and /comet, and empty directories for a store and for keys.
+# An image with both programs, /balancer and /comet, the licences of what they link, and empty directories for a store and for keys.
 #
 #     docker build -t localhost/halley --build-arg VERSION=v1.2.3 .
 #
@@ -19,6 +19,7 @@ COPY . .
 ARG VERSION
 ENV CGO_ENABLED=0 GOFLAGS="${GOFLAGS} '-ldflags=-s -w -X=github.com/halleycomet/halley/internal/program/cli.version=${VERSION}'"
 RUN ["go", "build", "-trimpath", "-o", "/out/", "./cmd/balancer", "./cmd/comet"]
+RUN ["go", "run", "-trimpath", "./deploy/release/notices", "-o", "/out/THIRD-PARTY-NOTICES.txt", "/out/balancer", "/out/comet"]
 
 FROM scratch AS mounts
 WORKDIR /empty/data
@@ -35,4 +36,4 @@ CMD ["/balancer"]
 # A new volume gets the owner of the directory on which it is mounted.
 COPY --from=mounts --chown=65532:65532 /empty/ /
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /out/balancer /out/comet /
+COPY --from=build /out/balancer /out/comet /out/THIRD-PARTY-NOTICES.txt /

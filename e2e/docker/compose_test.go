@@ -36,6 +36,7 @@ func TestCompose(t *testing.T) {
 	site.MainJob(t, p)
 	p.checkAdmin()
 	t.Run("labels", p.checkLabels)
+	t.Run("notices", p.checkNotices)
 	t.Run("page", func(t *testing.T) {
 		proc.Repeats(t, "TestPage of package browser")
 		p.checkPage(t)

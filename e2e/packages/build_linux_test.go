@@ -33,6 +33,7 @@ func TestRelease(t *testing.T) {
 	sh.run(`deb=halley_${VERSION}_$ARCH.deb; dpkg-deb -R "native/$deb" a; dpkg-deb -R "$DIST/$deb" b; diff -r a b`)
 
 	t.Run("archives", checkArchives)
+	t.Run("notices", checkNotices)
 	t.Run("chart", func(t *testing.T) {
 		newShell(t).run(`helm template halley "$DIST/halley-$VERSION.tgz" --set image=halley:1 | grep halley-balancer`)
 	})
@@ -77,6 +78,7 @@ func checkRPM(t *testing.T) {
 		// "cn" is a file of settings that an upgrade does not replace.
 		sh.expect(query+`--qf '[%{FILEFLAGS:fflags} %{FILENAMES}\n]' | grep -c '^cn /etc/halley/'`, "3")
 		sh.expect(query+`--list | grep -cE '^/usr/(bin|lib/systemd/system)/'`, "6")
+		sh.expect(query+`--list | grep -c /THIRD-PARTY-NOTICES.txt`, "1")
 		sh.run(query + `--scripts | grep useradd`)
 	}
 }
