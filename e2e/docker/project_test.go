@@ -70,7 +70,7 @@ func newProject(t *testing.T, words []string) *project {
 // copySources copies what Compose and the Dockerfile use of a clone.
 func (p *project) copySources() {
 	p.t.Helper()
-	p.shell(`tar -c -C "$REPOSITORY" .dockerignore Dockerfile docker-compose.yml go.mod go.sum balancer bayeux cluster cmd comet internal | tar -x`)
+	p.shell(`tar -c -C "$REPOSITORY" .dockerignore Dockerfile docker-compose.yml go.mod go.sum balancer bayeux cluster cmd comet deploy/release/notices internal | tar -x`)
 }
 
 // shell runs a script in the project's directory, and returns its standard output.
