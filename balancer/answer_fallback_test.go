@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -61,6 +62,23 @@ func TestFallbackAdviceInJSONPFromAServerThatCompresses(t *testing.T) {
 		got := b.get("/cometd?jsonp=cb&message="+url.QueryEscape(repeatedHandshake), "Accept-Encoding: br").body
 		if !strings.Contains(got, "cb([") || !strings.Contains(got, fallbackAdvice) {
 			t.Errorf("got %s, want a script with %s", got, fallbackAdvice)
+		}
+	})
+}
+
+func TestRepeatedHandshakeWhoseResponseStallsIsSentOnce(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		server := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			w.Write([]byte(offerOfWebSocket[:20]))
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		})
+		cfg := quickConfig()
+		cfg.Limits.ConnectTimeout = 2 * time.Second
+		b := startWithFastPathIf(t, true, cfg, server)
+		if got := b.post(repeatedHandshake).one(t); !got.failed() || server.requests() != 1 {
+			t.Errorf("got %+v after %d attempts, want a failure after one", got, server.requests())
 		}
 	})
 }

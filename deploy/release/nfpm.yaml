@@ -17,7 +17,9 @@ contents:
   - {dst: /etc/halley, type: dir, file_info: {mode: 0755}}
   - {src: deploy/release/etc/*, dst: /etc/halley/, type: config|noreplace, file_info: {mode: 0644}}
   - {src: dist/work/manual, dst: /usr/share/doc/halley, type: tree}
-  - {src: dist/work/THIRD-PARTY-NOTICES.txt, dst: /usr/share/doc/halley/THIRD-PARTY-NOTICES.txt, file_info: {mode: 0644}}
+  - {src: dist/work/THIRD-PARTY-NOTICES.txt, dst: /usr/share/doc/halley/THIRD-PARTY-NOTICES.txt, packager: deb, file_info: {mode: 0644}}
+  # As a licence, the file is installed even where documentation is left out.
+  - {src: dist/work/THIRD-PARTY-NOTICES.txt, dst: /usr/share/doc/halley/THIRD-PARTY-NOTICES.txt, packager: rpm, type: license, file_info: {mode: 0644}}
 scripts:
   postinstall: deploy/release/postinstall
   preremove: deploy/release/preremove

@@ -168,12 +168,12 @@ func (r *faultRun) iptables(args string) {
 	r.must(ip(fmt.Sprintf("netns exec %s iptables %s", r.site.namespace, args)))
 }
 
-// visit sends a handshake with the cookies of the numbered visitors, as a page does when it opens. The response does not matter.
-func (r *faultRun) visit(jars string, visitors int) {
+// visit sends a message for each of the numbered visitors, with the cookies that they have in a directory. The response does not matter.
+func (r *faultRun) visit(jars string, visitors int, message string) {
 	for n := range visitors {
 		jar := filepath.Join(jars, strconv.Itoa(n))
-		r.site.start(r.T, nil, "curl", "-s", "-b", jar, "-c", jar, "-H", "Content-Type: application/json", "-d",
-			`[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`, "http://"+proxyAddr+r.path).Wait(proc.Patience)
+		r.site.start(r.T, nil, "curl", "-s", "-b", jar, "-c", jar, "-H", "Content-Type: application/json", "-d", "["+message+"]",
+			"http://"+proxyAddr+r.path).Wait(proc.Patience)
 	}
 }
 

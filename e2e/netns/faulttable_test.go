@@ -54,11 +54,11 @@ var faultRows = []faultRow{
 	{name: "brief-errors", lasts: 9 * time.Second, servers: 3, isQuiet: true, cause: func(r *faultRun) {
 		const visitors = 9 // enough for each server to get some
 		jars := r.TempDir()
-		r.visit(jars, visitors)
+		r.visit(jars, visitors, `{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}`)
 		r.sicken("BAD_GATEWAY", r.victim())
 		end := time.After(2 * time.Second)
 		time.Sleep(1200 * time.Millisecond)
-		r.visit(jars, visitors)
+		r.visit(jars, visitors, `{"channel":"/chaos/visit","clientId":"visitor","data":1}`)
 		<-end
 		r.sicken("NONE", r.victim())
 	}},

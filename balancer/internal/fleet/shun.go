@@ -18,12 +18,9 @@ func (s *Snapshot) hasRefugeFor(address uint64) bool {
 // Shuns reports whether a handshake of a client at an address should go to another server than c.
 func (f *Fleet) Shuns(c *Comet, address uint64, retry RetryKey) bool {
 	s, o := f.Snapshot(), f.currentRouteOptions()
-	if o.keys.isOnlyIP() {
-		return c.IsAvoided() && c != o.sessionServerOf(s, address)
-	}
 	o.retry = retry
-	isShunnedByAll := c.IsAvoided() && s.HasBetter(c)
-	isShunnedByAddress := c.failsAddress(address) && s.hasRefugeFor(address)
+	isShunnedByAll := c.IsAvoided() && f.HasBetterFor(c, address)
+	isShunnedByAddress := !o.keys.isOnlyIP() && c.failsAddress(address) && s.hasRefugeFor(address)
 	return isShunnedByAll || isShunnedByAddress || o.retriesElsewhere(c, s)
 }
 
