@@ -1,6 +1,10 @@
 package balancer
 
 import (
+	"io"
+	"net"
+	"time"
+
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -12,7 +16,7 @@ import (
 const maxCollectedAnswer = 16 << 20
 
 // collectAnswer is like relayAnswer. If the answer is whole, its body is in the client's response, and will be sent with a length.
-// The caller may then change it, and calls done itself.
+// The caller may then change it, and calls finishCollectedAnswer.
 func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]byte) bool) (isWhole bool, fail *upstream.Failure) {
 	isStreamed := false
 	doneIfStreamed := func() {
@@ -31,6 +35,33 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 		dropTrailers(&rq.ctx.Response.Header)
 	}
 	return !isStreamed, nil
+}
+
+// finishCollectedAnswer is called when a whole answer has its final form. A long body is written in parts, because the write timeout
+// is for a client that has stopped reading, and not for one that is slow.
+func (rq *request) finishCollectedAnswer(done func()) {
+	if body := rq.ctx.Response.Body(); len(body) > maxBufferedAnswer {
+		parts := &collectedBody{rest: body, client: rq.ctx.Conn(), timeout: rq.conf.Limits.WriteTimeout}
+		rq.ctx.Response.SetBodyStream(parts, len(body))
+	}
+	done()
+}
+
+// collectedBody gives the client the whole write timeout for each part that is read from it.
+type collectedBody struct {
+	rest    []byte
+	client  net.Conn
+	timeout time.Duration
+}
+
+func (b *collectedBody) Read(p []byte) (int, error) {
+	if len(b.rest) == 0 {
+		return 0, io.EOF
+	}
+	b.client.SetWriteDeadline(time.Now().Add(b.timeout))
+	n := copy(p, b.rest)
+	b.rest = b.rest[n:]
+	return n, nil
 }
 
 // dropTrailers keeps fasthttp from sending chunks, which it would do even for HTTP/1.0.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -87,4 +88,32 @@ func TestAnswerThatIsTooLongToCollectStreamsUnchanged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLongCollectedAnswerReachesASlowClient(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		sent := `[{"channel":"/news","data":"` + strings.Repeat("x", 8<<20) + `"},{"id":"1","channel":"/meta/connect","successful":true}]`
+		left := newFakeComet(t, "a", answerInFraming("chunks", "", sent))
+		cfg := quickConfig()
+		cfg.Limits.WriteTimeout = 4 * time.Second
+		b := startWithFastPathIf(t, true, cfg, left, newFakeComet(t, "b", answerOK))
+		b.drain(left)
+		conn := b.connection()
+		io.WriteString(conn, rawRequest(connectBody("1", "s"), b.cookieOf(left)+"\r\n"))
+		res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got int64
+		for err == nil {
+			time.Sleep(time.Second)
+			var n int64
+			n, err = io.CopyN(io.Discard, res.Body, 512<<10)
+			got += n
+		}
+		if got != res.ContentLength {
+			t.Errorf("got %d bytes and %v, want all %d", got, err, res.ContentLength)
+		}
+	})
 }

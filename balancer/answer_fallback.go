@@ -30,7 +30,7 @@ func (rq *request) relayWithFallbackAdvice(w *upstream.Conn, preferred fallback.
 	if !isWhole {
 		return fail
 	}
-	defer done()
+	defer rq.finishCollectedAnswer(done)
 	response := &rq.ctx.Response
 	if response.StatusCode() != fasthttp.StatusOK || len(response.Header.ContentEncoding()) > 0 {
 		return nil

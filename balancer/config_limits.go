@@ -126,8 +126,8 @@ func (l *Limits) validate() error {
 }
 
 // CometLimits limit this balancer's concurrent use of each comet. While a comet is at a limit, requests of its sessions
-// queue and new sessions go to other comets. 0 disables a limit, except that a MaxQueue of 0 means that no request is
-// queued.
+// queue and new sessions go to other comets, unless the address is the only key. 0 disables a limit, except that a
+// MaxQueue of 0 means that no request is queued.
 type CometLimits struct {
 	// MaxConns is the maximum number of connections in use: for requests, held polls and WebSockets.
 	// Idle connections, of which there are up to [Limits.MaxIdle], are closed to make room. Default 0.

@@ -120,7 +120,7 @@ type Outliers struct {
 	// Failures are connections that hang or break, invalid or late answers, and the statuses 500, 502, 503 and
 	// 504. Each client counts once, and one address can contribute at most half of the count. A suspect comet
 	// is checked at once. It is also how many clients in a row must see a handshake fail, before the comet gets no new
-	// sessions whatever its checks say. Default 5; 0 disables both.
+	// sessions whatever its checks say, unless the address is the only key. Default 5; 0 disables both.
 	PassiveFailures int
 
 	// PassiveWindow is how long a failure counts towards PassiveFailures. Default 10 s.
