@@ -40,7 +40,7 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 // finishCollectedAnswer is called when a whole answer has its final form. A long body is written in parts, because the write timeout
 // is for a client that has stopped reading, and not for one that is slow.
 func (rq *request) finishCollectedAnswer(done func()) {
-	if body := rq.ctx.Response.Body(); len(body) > maxBufferedAnswer {
+	if body := rq.ctx.Response.Body(); len(body) > maxBufferedAnswer { // Such a body is never in fasthttp's own buffer, which is now freed.
 		parts := &collectedBody{rest: body, client: rq.ctx.Conn(), timeout: rq.conf.Limits.WriteTimeout}
 		rq.ctx.Response.SetBodyStream(parts, len(body))
 	}

@@ -9,6 +9,7 @@ import (
 
 // Every connect counts as a held poll, but some ask to be answered at once, and a stopping balancer waits for those. Faye's client
 // sends its publishes with them, which would otherwise fail. On EventSource, they are also all that keeps its session alive.
+// A lone connect that arrives during the stop is sent only if it is of that type, because a server might hold it and write to it later.
 
 // isEventSourceConnect reports whether the request has a connect of a client that listens by EventSource.
 func (rq *request) isEventSourceConnect() bool {

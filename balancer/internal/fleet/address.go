@@ -26,14 +26,12 @@ func (o *routeOptions) sessionServerOf(s *Snapshot, address uint64) *Comet {
 	return o.chooseByAddress(s, address, (*Comet).usualRank, o.sessionRank)
 }
 
-// HasBetterFor reports whether a new session of this address belongs at another server than c, for the sake of c's rank.
+// HasBetterFor reports whether a new session of this address belongs at another server than c, by the state of the fleet.
 func (f *Fleet) HasBetterFor(c *Comet, address uint64) bool {
 	s, o := f.Snapshot(), f.currentRouteOptions()
-	return s.HasBetter(c) && !(o.keys.isOnlyIP() && o.sessionServerOf(s, address) == c)
-}
-
-// HasBetterForAll reports whether that holds for every address.
-func (f *Fleet) HasBetterForAll(c *Comet) bool {
-	keepsAddresses := f.cfg.Settings().Keys.isOnlyIP() && c.assessment().holdsAddresses
-	return f.Snapshot().HasBetter(c) && !keepsAddresses
+	if !o.keys.isOnlyIP() {
+		return s.HasBetter(c)
+	}
+	own := o.sessionServerOf(s, address)
+	return own != nil && own != c
 }
