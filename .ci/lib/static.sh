@@ -39,7 +39,7 @@ javascript() {
 	.ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --target es2022 --lib es2022,dom cmd/balancer/page/summary.js || status=1
 	.ci/js/node_modules/.bin/biome lint --error-on-warnings --config-path .ci/js cmd/balancer/page/*.js || status=1
 	.ci/js/node_modules/.bin/biome check --error-on-warnings --config-path .ci/js comet/js/{src,build.mjs,halley.d.ts,halley.d.mts} testdata/clients/resume \
-		testdata/clients/browser/{rooms,page.mjs,read.mjs,webapp.mjs} testdata/clients/faye-redis/*.js testdata/webapp/www/chat.js \
+		testdata/clients/browser/{rooms,page.mjs,read.mjs,webapp.mjs} testdata/clients/{combinations,faye-redis}/*.js testdata/webapp/www/chat.js \
 		examples/rooms/public/app.js testdata/clients/{audit,relay/server.mjs} testdata/clients/react/app/{main.tsx,vite.config.js} || status=1
 	return $status
 }

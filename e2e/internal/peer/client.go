@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"encoding/json"
 	"testing"
 	"time"
@@ -31,8 +32,11 @@ type Options struct {
 	// Project is the directory of the client: node5, node7, node8, node9, faye,
 	// java-client, or resume for jsforce.
 	Project string
+	// Library chooses cometd, faye or halley in a host of the project combinations. Such a client's page logs in at the
+	// URL Login, if that is set.
+	Library, Login string
 	// URL is the Bayeux endpoint; Transport is one of those above; Local is the address
-	// that its connections leave from, which the Java client and a tab do not choose.
+	// that its connections leave from, which the Java client and a browser's tab do not choose.
 	URL, Transport, Local string
 	// Page is the origin of a tab's page, by default that of the URL. Tabs with the same Jar
 	// have their cookies in common. Reload registers CometD's extension with which a tab's
@@ -56,7 +60,7 @@ type Options struct {
 
 // Name tells the options apart in logs and subtests.
 func (o Options) Name() string {
-	name := o.Project + "-" + o.Transport
+	name := cmp.Or(o.Library, o.Project) + "-" + o.Transport
 	if o.Ack {
 		name += "-ack"
 	}

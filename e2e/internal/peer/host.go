@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
@@ -126,9 +127,9 @@ func (h *Host) Open(tb testing.TB, o Options) *Client {
 			}
 		}
 	})
-	c.tell(map[string]any{"cmd": "open", "library": o.Project, "url": o.URL, "transport": o.Transport,
+	c.tell(map[string]any{"cmd": "open", "library": cmp.Or(o.Library, o.Project), "url": o.URL, "transport": o.Transport,
 		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume,
-		"released": o.Released})
+		"released": o.Released, "local": o.Local, "login": o.Login})
 	return c
 }
 

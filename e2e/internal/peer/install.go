@@ -44,6 +44,8 @@ var projects = map[string]*project{
 	"java-client": ofJava(),
 	"java-server": ofJavaServer("java-server"),
 	"relay":       ofJava(),
+
+	"combinations": ofNode(),
 }
 
 func ofNode() *project {

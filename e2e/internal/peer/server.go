@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -40,6 +41,13 @@ func StartGuardedFaye(tb testing.TB, redis string) *Plain {
 func StartJavaServer(tb testing.TB, timeout int) *Plain {
 	tb.Helper()
 	return startPlain(tb, "cometd", "java", "java-server", "-jar", "target/java-server.jar", "--timeout", strconv.Itoa(timeout*1000))
+}
+
+// StartNodeApplication starts the server "express" or "faye" of the project combinations, which takes orders on stdin.
+func StartNodeApplication(tb testing.TB, name, server, listen string, hold time.Duration) *Plain {
+	tb.Helper()
+	timeout := strconv.FormatInt(hold.Milliseconds(), 10)
+	return startPlain(tb, name, "node", "combinations", "server.js", "--server", server, "--listen", listen, "--timeout", timeout)
 }
 
 func startPlain(tb testing.TB, name, program, project string, args ...string) *Plain {

@@ -20,6 +20,7 @@ import org.cometd.bayeux.server.BayeuxServer;
 import org.cometd.bayeux.server.ServerMessage;
 import org.cometd.bayeux.server.ServerSession;
 import org.cometd.server.BayeuxServerImpl;
+import org.cometd.server.ext.AcknowledgedMessagesExtension;
 import org.cometd.server.http.JSONHttpTransport;
 import org.cometd.server.http.jakarta.CometDServlet;
 import org.cometd.server.websocket.jetty.JettyWebSocketTransport;
@@ -38,8 +39,9 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  *
  * <p>Options: {@code --listen HOST:PORT} (port 0 takes a free one), {@code --timeout MS}, {@code --name NAME},
  * {@code --trust true} (trustClientSession), {@code --tls-cert FILE} and {@code --tls-key FILE} (PEM; the key is one of
- * elliptic curves, in PKCS 8). It prints one line of JSON when it listens, and stops when stdin
- * ends. {@code /hello} says its name, and {@code /counters} what it has seen.</p>
+ * elliptic curves, in PKCS 8), {@code --ack true} (acknowledged messages), {@code --orders true} (see {@link Orders}).
+ * It prints one line of JSON when it listens, and stops when stdin ends.
+ * {@code /hello} says its name, and {@code /counters} what it has seen.</p>
  */
 public final class Server {
     /** What the server has seen, as tests ask for it. Nothing of what it does depends on this. */
@@ -140,12 +142,18 @@ public final class Server {
         context.addServlet(new ServletHolder(counters), "/counters");
         context.addServlet(new ServletHolder(counters), "/hello");
 
+        Orders orders = new Orders();
+        if (options.containsKey("orders")) {
+            server.insertHandler(orders);
+        }
+        if (options.containsKey("ack")) {
+            bayeux.addExtension(new AcknowledgedMessagesExtension());
+        }
+
         server.start();
         System.out.println("{\"event\":\"ready\",\"url\":\"http" + (tls ? "s" : "") + "://" + connector.getHost() + ":" + connector.getLocalPort() + "/cometd\"}");
         System.out.flush();
-        while (System.in.read() >= 0) {
-            // Nothing is said to it.
-        }
+        orders.obey(bayeux);
         server.stop();
         System.exit(0);
     }
