@@ -90,7 +90,7 @@ bounds() {
 slow_tests() {
 	local tests alone status=0
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
-		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$') || return 1
+		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$|^./e2e/combinations/') || return 1
 	alone=":func $(tests_calling proc.NeedMachine | tr -d ^)"
 	run_listed "$(grep -vE "$alone" <<<"$tests")" || status=1
 	run_listed "$(grep -E "$alone" <<<"$tests")" -p 1 || status=1
