@@ -19,8 +19,9 @@ import (
 
 const (
 	channel = "/news"
-	// pause is the time between two messages of a server.
-	pause = 500 * time.Millisecond
+	// pause is the time between two messages of a server. A drain moves a client that acknowledges messages only when it
+	// has caught up, which it must be able to do on a busy machine too.
+	pause = time.Second
 	// hold is how long a server holds a connect. Faye's server ends a session after twice that time, and Faye's client
 	// waits 5 seconds after a failure, so a much shorter time would cost sessions.
 	hold = 10 * time.Second

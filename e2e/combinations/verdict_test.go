@@ -12,9 +12,9 @@ import (
 const (
 	// aftermath is how many messages later the users must hear. An event can cost a session only some seconds after its end.
 	aftermath = int(3 * time.Second / pause)
-	// A user spins if it sends more than spareRequests, and maxRate for each second. Polls and clicks make three a second.
+	// A user spins if it sends more than spareRequests, and maxRate for each second. Polls and clicks make two a second.
 	spareRequests = 20
-	maxRate       = 6
+	maxRate       = 4
 )
 
 // exception is a documented limit, because of which a user may lose its session and its login.

@@ -11,6 +11,10 @@ const {text} = require('node:stream/consumers');
 // The packages are loaded without types, so that the check of this file does not depend on their being installed.
 const Socket = createRequire(__filename)('ws');
 
+// Browsers compress their WebSockets. By default, ws has only ten messages of the whole process in work at a time, and
+// falls far behind on a busy machine.
+const perMessageDeflate = {concurrencyLimit: 1000};
+
 /**
  * @typedef {object} User
  * @property {string} origin That of the only site that the user visits.
@@ -103,7 +107,7 @@ function socketClass(user, left) {
     return class extends Socket {
         /** @param {string} url */
         constructor(url) {
-            super(url, {localAddress: user.address, headers: browserHeaders(user)});
+            super(url, {perMessageDeflate, localAddress: user.address, headers: browserHeaders(user)});
             user.countRequest('websocket');
             this.on('upgrade', (/** @type {http.IncomingMessage} */ response) => storeCookies(user, response));
             this.on('error', () => {}); // Node would end the process if the library had no listener of its own.
