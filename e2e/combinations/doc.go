@@ -5,6 +5,9 @@
 // begins with a user of every kind of client, so that every event has victims and bystanders of each kind. All rows go
 // through the same events, and the same verdict follows each event.
 //
+// The servers and clients keep their real timeouts, so a machine that delays them by several seconds costs sessions. The
+// package therefore has a stage of its own, in which nothing else runs.
+//
 // To run one row, or to test the programs of a release:
 //
 //	go test -tags e2e,full ./e2e/combinations -run Combinations/express,nginx -programs /FOLDER

@@ -11,9 +11,10 @@ const {text} = require('node:stream/consumers');
 // The packages are loaded without types, so that the check of this file does not depend on their being installed.
 const Socket = createRequire(__filename)('ws');
 
-// Browsers compress their WebSockets. By default, ws has only ten messages of the whole process in work at a time, and
-// falls far behind on a busy machine.
+// Browsers compress their WebSockets. On a busy machine, that falls far behind with the defaults, by which ws has only
+// ten messages in work at a time, and each waits for one of four threads to be scheduled.
 const perMessageDeflate = {concurrencyLimit: 1000};
+process.env.UV_THREADPOOL_SIZE = '1';
 
 /**
  * @typedef {object} User
