@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// drainLimit allows for a held connect, for the 10 seconds that a drain waits after the last poll, and for a busy
-	// machine. It is below the default drain-time, at which the balancer would force the remaining clients away.
+	// drainLimit allows for the 10 seconds that a drain waits after the last poll, and for a busy machine.
+	// It is below the default drain-time, at which the balancer would force the remaining clients away.
 	drainLimit = 45 * time.Second
 	errorTime  = 2 * time.Second
 )

@@ -22,9 +22,9 @@ const (
 	// pause is the time between two messages of a server. A drain moves a client that acknowledges messages only when it
 	// has caught up, which it must be able to do on a busy machine too.
 	pause = time.Second
-	// hold is how long a server holds a connect. Faye's server ends a session after twice that time, and Faye's client
-	// waits 5 seconds after a failure, so a much shorter time would cost sessions.
-	hold = 10 * time.Second
+	// hold is how long a server holds a connect. A shorter time would save nothing, because messages end the polls.
+	// It could cost sessions, because Faye's client gives up a connect whose reply is late by a fifth of this time.
+	hold = 30 * time.Second
 )
 
 // server keeps its name, its address and the numbers of its messages when it is started again.
