@@ -129,7 +129,7 @@ type Outliers struct {
 	// MaxEjected is the maximum percentage of comets that may be down because of failed checks or hanging connections,
 	// or suspect because of PassiveFailures. The resulting number of comets is rounded up, to at least one. When more
 	// fail at the same time, the cause may be this balancer's own network. A comet that would exceed the limit becomes
-	// suspect instead of down, and keeps its sessions, unless it has failed everybody for 20 s. Default 50.
+	// suspect instead of down, unless it has failed everybody for 20 s. Default 50.
 	MaxEjected int
 }
 

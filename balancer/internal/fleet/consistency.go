@@ -74,6 +74,9 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	if c.provenDead && c.cond.Base != lifecycle.Down {
 		wrong(c, "is down for certain, and is not down")
 	}
+	if c.isOutdone && c.cond.Base != lifecycle.Suspect {
+		wrong(c, "is outdone, and is not suspect")
+	}
 	if h := &c.handshakes; h.counts.Total() != len(h.recent) || len(h.recent) > maxRecent {
 		wrong(c, "has %d recent handshakes, but counts %+v", len(h.recent), h.counts)
 	}

@@ -16,7 +16,8 @@ import (
 //
 //  1. A refused connection marks a server down at once, which ends its sessions. So does a stranger at its address (identity.go).
 //  2. Any other failure only makes it suspect: it keeps its sessions, and new ones prefer other servers.
-//  3. A suspect server that keeps failing its checks is marked down once there is a witness (witness.go).
+//  3. A suspect server that keeps failing its checks is marked down once there is a witness (witness.go). Even if it is not, it
+//     holds nobody once it is outdone (outdone.go).
 //  4. If no server that passes its checks lets users in, the best of those that are down return as a last resort.
 //  5. A server that fails new sessions while another accepts them is avoided: it is suspect whatever its checks say. So is one
 //     that gets all of them, since only then can the others be compared.
@@ -136,7 +137,7 @@ func (f *Fleet) judgeHandshakes() {
 		allFail := len(peers) > 0 && !slices.ContainsFunc(peers, func(peer *Comet) bool { return peer.handshakes.fullStreak(needed) == nil })
 		switch {
 		case !c.cond.Avoided:
-			if !allFail && c.IsAlive() && c.isOutdoneBy(peers, failures) && f.mayEject(c, isDownOrAvoided) {
+			if !allFail && c.IsAlive() && c.hasBetterPeers(peers, failures) && f.mayEject(c, isDownOrAvoided) {
 				f.beginAvoiding(c, failures)
 			}
 		case c.handshakes.hasSucceededSince(c.trial.changedAt, c.trial.awaitsConnect):
@@ -161,9 +162,9 @@ func (f *Fleet) peersOf(c *Comet) (peers []*Comet) {
 	return peers
 }
 
-// isOutdoneBy reports whether new sessions may fare better at the peers than at c, which has these failures. If those come from
+// hasBetterPeers reports whether new sessions may fare better at the peers than at c, which has these failures. If those come from
 // one address, a peer must have accepted that very address. Routing sends it there to find out.
-func (c *Comet) isOutdoneBy(peers []*Comet, failures *streak) bool {
+func (c *Comet) hasBetterPeers(peers []*Comet, failures *streak) bool {
 	address, isOfOneAddress := failures.loneAddress()
 	noneHasFailed := len(peers) > 0 && !isOfOneAddress && time.Since(failures.since) >= comparisonTime
 	for _, peer := range peers {

@@ -153,6 +153,9 @@ func routeAppRequest(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	if h.server == nil || isClosedToNewUsers {
 		return Decision{Reason: ReasonPageNoComet}
 	}
+	if page := s.maintenancePageFor(h.server, o.prefixes.Key(r.IP)); page != nil {
+		return Decision{Comet: page, Reason: ReasonPageRehomed}
+	}
 	return h.addAffinity(r, Decision{Comet: h.server, Reason: h.reason, isNewBrowser: isNewBrowser}, o)
 }
 

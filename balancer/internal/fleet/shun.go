@@ -19,7 +19,9 @@ func (s *Snapshot) hasRefugeFor(address uint64) bool {
 func (f *Fleet) Shuns(c *Comet, address uint64, retry RetryKey) bool {
 	s, o := f.Snapshot(), f.currentRouteOptions()
 	o.retry = retry
-	isShunnedByAll := c.IsAvoided() && f.HasBetterFor(c, address)
+	// With other keys, a cookie may lead the repeated upgrade back to c, which would refuse a ticket that has been used.
+	hasLostAddresses := o.keys.isOnlyIP() && c.assessment().isOutdone
+	isShunnedByAll := (c.IsAvoided() || hasLostAddresses) && f.HasBetterFor(c, address)
 	isShunnedByAddress := !o.keys.isOnlyIP() && c.failsAddress(address) && s.hasRefugeFor(address)
 	return isShunnedByAll || isShunnedByAddress || o.retriesElsewhere(c, s)
 }

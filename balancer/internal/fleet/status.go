@@ -21,7 +21,7 @@ type Status struct {
 	Drains []lifecycle.Cause
 	// CheckError is what was wrong with the last check; empty: nothing.
 	CheckError string
-	// Spared says that it keeps its sessions only because no other server does better, or because of MaxEjected.
+	// Spared says that it is not marked down only because no other server does better, or because of MaxEjected.
 	Spared bool
 	// Finding says in sentences what its assessment adds to Reason, if anything.
 	Finding string

@@ -83,6 +83,7 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 		if c.cond.Base != lifecycle.Suspect {
 			c.spared.Store(false)
 			c.evidence = evidence{}
+			c.isOutdone = false
 		}
 	}
 	if e == lifecycle.EventFails && why.ProvesDeath() { // nothing is known of the next process at this address

@@ -1,0 +1,37 @@
+package fleet
+
+// A suspect server holds its users, because leaving it can cost their sessions and logins. That must have an end even if the server is
+// never marked down, because of Settings.MaxEjected or because the only other server is a backup that no user has tried.
+//
+// So a server that is outdone holds nobody. Its WebSockets and polls go on, but these go by rank:
+//
+//   - its addresses, if the address is the only key (holdsAddresses), also for a handshake on one of its WebSockets ([Fleet.Shuns]);
+//   - the upgrades and Faye's handshakes that only the browser cookie leads to it (mayBeginSessionOn);
+//   - its logged-in users, if its application requests fail too (holdsLogins).
+//
+// The callers of all functions in this file hold Fleet.mu.
+
+// findOutdone gives that verdict on each server that keeps failing its checks while those of another go better. In an outage of all
+// servers, none is outdone, so nobody is moved to the one that recovers first.
+//
+// The verdict lasts while the server is suspect. Otherwise a single check of either server would bring its users back for some
+// seconds, at the cost of their logins.
+func (f *Fleet) findOutdone() {
+	for _, c := range f.comets {
+		if !c.isOutdone && c.awaitsWitness() && f.hasRival(c) {
+			c.isOutdone = true
+			f.reassess(c)
+		}
+	}
+}
+
+// hasRival reports whether another server outdoes c. Unlike a witness, it need not have shown that it lets users in. A maintenance
+// page does not count, or the users of c would go to another failing server, which would replace their cookies.
+func (f *Fleet) hasRival(c *Comet) bool {
+	for _, other := range f.comets {
+		if other != c && other.GetsSessions() && !other.isMaintenancePage() && other.outdoes(c) {
+			return true
+		}
+	}
+	return false
+}
