@@ -3,6 +3,8 @@ package balancer
 import (
 	"io"
 	"net/http"
+	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
@@ -19,6 +22,30 @@ func inFrontOf(t *testing.T, cfg Config, server http.HandlerFunc) (*testBalancer
 	core, logs := observer.New(zap.WarnLevel)
 	cfg.Log, cfg.Comets = zap.New(core), []string{testenv.Serve(t, server).URL}
 	return runBalancer(t, cfg, nil), logs
+}
+
+// With keys: ip, new users still go to a server that fails them, so the status must not promise them another.
+func TestStatusSaysOnlyWhatWasSeen(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Keys = Keys{IP: true}
+		sick, well := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		b := startWithComets(t, cfg, sick, well)
+		b.avoid(sick, well)
+		for n := range cfg.Outliers.PassiveFailures {
+			b.fleet.ReportAppRequest(b.comet(sick), &fleet.RoutingKeys{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})}, true)
+		}
+		status := b.CometsNamed(b.comet(sick).Name)[0]
+		got := append(status.Warnings, status.Explanation)
+		want := []string{
+			"its latest visitors have all got server errors, although it passes its health checks",
+			"It fails handshakes while other servers accept them.",
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }
 
 func TestChecksBehindAFilter(t *testing.T) {

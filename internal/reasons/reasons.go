@@ -1,6 +1,7 @@
 // Package reasons explains why a server is in its state, or its drain is paused, for the balancer's status and its list of recent events.
 package reasons
 
+// sentences say what was seen, and not where users go, because that depends on the balancer's keys.
 var sentences = map[string]string{
 	"answers":              "It passes its health checks.",
 	"on_probation":         "It responds again, but has failed too often to be trusted yet.",
@@ -25,8 +26,8 @@ var sentences = map[string]string{
 	"forgotten":            "It crashed and has not returned.",
 	"found":                "It has just been found.",
 	"last_resort":          "Its health checks fail, but no other server is any better, so it is used as a last resort.",
-	"handshakes_failing":   "It fails handshakes while other servers accept them, so it gets new users only for an occasional trial.",
-	"connects_failing":     "Its new sessions fail at their first connect, so it gets new users only for an occasional trial.",
+	"handshakes_failing":   "It fails handshakes while other servers accept them.",
+	"connects_failing":     "Its new sessions fail at their first connect.",
 	"unidentified":         "Something responds at its address, but has not shown that it is this comet.",
 	"no_other_server":      "No other server lets users in.",
 	"handshakes_recovered": "It lets users in again.",
