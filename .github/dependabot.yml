@@ -9,9 +9,13 @@ updates:
       # Before you merge this group, start the CI workflow by hand on its branch, which runs the job "full".
       nats-needs-full-ci:
         patterns: ["github.com/nats-io/*"]
+      # A newer compress fails TestImportersCanWriteCompressedMessages, and a newer fasthttp needs it. In a group of their
+      # own, the two block no other update.
+      compress-and-fasthttp:
+        patterns: ["github.com/klauspost/compress", "github.com/valyala/fasthttp"]
       go:
         patterns: ["*"]
-        exclude-patterns: ["github.com/nats-io/*"]
+        exclude-patterns: ["github.com/nats-io/*", "github.com/klauspost/compress", "github.com/valyala/fasthttp"]
 
   # The tools that check and test our JavaScript; comet/js itself has no dependencies. The other folders in testdata
   # pin particular versions of CometD and Faye on purpose, and must not be updated.

@@ -1,4 +1,4 @@
-// Package arch tests the few rules of ARCHITECTURE.md about what must never import what.
+// Package arch tests the few rules of ARCHITECTURE.md about what must never import what, and that our dependencies work for importers.
 package arch
 
 import (
@@ -18,7 +18,7 @@ type rule struct {
 	imports []string
 }
 
-var http = []string{"github.com/valyala/fasthttp", "net/http"}
+var httpLibraries = []string{"github.com/valyala/fasthttp", "net/http"}
 
 var rules = []rule{
 	{name: "the balancer does not know the comet", in: []string{"balancer"}, imports: []string{"comet", "cluster/oort"}},
@@ -40,17 +40,17 @@ var rules = []rule{
 	{
 		name:    "drains read and write no request, response or frame",
 		in:      []string{"balancer/internal/drain"},
-		imports: slices.Concat(http, []string{"balancer/internal/upstream", "balancer/internal/headers", "balancer/internal/reply", "internal/net/wsframe"}),
+		imports: slices.Concat(httpLibraries, []string{"balancer/internal/upstream", "balancer/internal/headers", "balancer/internal/reply", "internal/net/wsframe"}),
 	},
 	{
 		name:    "the protocol of moves knows no request or socket",
 		in:      []string{"comet/internal/move"},
-		imports: slices.Concat(http, []string{"comet/internal/duplex", "comet/internal/park", "internal/net"}),
+		imports: slices.Concat(httpLibraries, []string{"comet/internal/duplex", "comet/internal/park", "internal/net"}),
 	},
 	{
 		name:    "a WebSocket's I/O knows neither Bayeux nor sessions nor moves",
 		in:      []string{"comet/internal/duplex"},
-		imports: slices.Concat(http, []string{"bayeux", "comet/internal/mailbox", "comet/internal/move", "internal/web"}),
+		imports: slices.Concat(httpLibraries, []string{"bayeux", "comet/internal/mailbox", "comet/internal/move", "internal/web"}),
 	},
 	{name: "only the cluster gossips", except: []string{"cluster"}, imports: []string{"github.com/hashicorp/memberlist"}},
 	{name: "the client's WebSocket is the library's", in: []string{"bayeux/client"}, imports: []string{"internal/net/wsconn", "internal/net/wsframe"}},
