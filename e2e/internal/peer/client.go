@@ -49,6 +49,8 @@ type Options struct {
 	Defaults bool
 	// Ack registers CometD's extension for acknowledged messages.
 	Ack bool
+	// Deflate sets the option permessageDeflate of the Java client.
+	Deflate bool
 	// Resume adds halley.js to a client in a browser or in a host of the project resume. It tells of gaps by events.
 	Resume bool
 	// Released makes that, in such a host, the halley.js of the last release.
@@ -82,6 +84,9 @@ func Start(tb testing.TB, o Options) *Client {
 	s.Args = append(s.Args, "--url", o.URL, "--transport", o.Transport)
 	if o.Ack {
 		s.Args = append(s.Args, "--ack")
+	}
+	if o.Deflate {
+		s.Args = append(s.Args, "--deflate")
 	}
 	if o.Local != "" {
 		s.Args = append(s.Args, "--localAddress", o.Local)

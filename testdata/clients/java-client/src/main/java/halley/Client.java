@@ -39,7 +39,7 @@ import org.eclipse.jetty.util.ajax.JSON;
  * what happens by lines of JSON on stdout, in the words of the clients in JavaScript.
  *
  * <p>Options: {@code --url URL}, {@code --transport websocket|long-polling}, {@code --ack},
- * {@code --authority FILE}. With {@code --many} instead of the first three there are many, told what to do as the
+ * {@code --deflate}, {@code --authority FILE}. With {@code --many} instead of the first four there are many, told what to do as the
  * tabs of a browser are.</p>
  */
 public final class Client {
@@ -62,7 +62,7 @@ public final class Client {
             many(in);
         } else {
             Client me = new Client(null, options.get(options.indexOf("--url") + 1),
-                options.get(options.indexOf("--transport") + 1), options.contains("--ack"));
+                options.get(options.indexOf("--transport") + 1), options.contains("--ack"), options.contains("--deflate"));
             for (String line = in.readLine(); line != null; line = in.readLine()) {
                 me.obey(object(new JSON().fromJSON(line)));
             }
@@ -79,7 +79,7 @@ public final class Client {
             String tab = (String)command.get("tab");
             threads.computeIfAbsent(tab, t -> Executors.newSingleThreadExecutor()).submit(() -> {
                 switch ((String)command.get("cmd")) {
-                    case "open" -> clients.put(tab, new Client(tab, (String)command.get("url"), (String)command.get("transport"), false));
+                    case "open" -> clients.put(tab, new Client(tab, (String)command.get("url"), (String)command.get("transport"), false, false));
                     case "close" -> clients.remove(tab).client.abort();
                     default -> clients.get(tab).obey(command);
                 }
@@ -91,9 +91,9 @@ public final class Client {
         }
     }
 
-    private Client(String tab, String url, String transport, boolean ack) throws Exception {
+    private Client(String tab, String url, String transport, boolean ack, boolean deflate) throws Exception {
         this.tab = tab;
-        client = new BayeuxClient(url, transport(transport));
+        client = new BayeuxClient(url, transport(transport, deflate));
         if (ack) {
             client.addExtension(new AckExtension());
         }
@@ -138,7 +138,7 @@ public final class Client {
     private static JakartaWebSocketClientContainer sockets;
     private static HttpClient http;
 
-    private static synchronized ClientTransport transport(String name) throws Exception {
+    private static synchronized ClientTransport transport(String name, boolean deflate) throws Exception {
         if (name.equals("websocket")) {
             if (sockets == null) {
                 sockets = new JakartaWebSocketClientContainer(withoutCookies());
@@ -147,7 +147,11 @@ public final class Client {
                 // handshake, and CometD does not try again.
                 sockets.getExecutor();
             }
-            return new WebSocketTransport(null, null, sockets);
+            Map<String, Object> options = new HashMap<>();
+            if (deflate) {
+                options.put(WebSocketTransport.PERMESSAGE_DEFLATE_OPTION, true);
+            }
+            return new WebSocketTransport(options, null, sockets);
         }
         if (http == null) {
             http = withoutCookies();
