@@ -43,6 +43,9 @@ sockets() {
 	HALLEY_TEST_TLS=on thoroughly $packages
 }
 
+# Without a list of packages, go test prints the counts of the sites also when all pass.
+yardstick() { (cd balancer/internal/yardstick && go_test -timeout 20m -run Seeded -sites 800); }
+
 portable() {
 	local status=0
 	HALLEY_TEST_SIMULATIONS=on .ci/portable || status=1

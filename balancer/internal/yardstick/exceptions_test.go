@@ -1,0 +1,145 @@
+package yardstick
+
+import (
+	"slices"
+	"time"
+)
+
+// exception allows the balancer a harm that the manual states. Keep each one as narrow as its cause, or it will excuse the next fault too.
+type exception struct {
+	name    string
+	section string // of docs/reference, which states the limit
+	covers  func(s site, h harm) bool
+}
+
+// exceptions are the rows of the table in docs/reference/from-haproxy.md, in the same order.
+var exceptions = []exception{
+	{
+		name:    "marking a server down ends sessions that a plain proxy leaves alone",
+		section: "health-checks.md#when-a-server-is-marked-down",
+		covers: func(s site, h harm) bool {
+			isLeft := s.hits(h.home) && s.hasWorkingServer() && s.outlastsTolerance()
+			loginWaits := s.fault.freezes && s.keys != onlyIP && s.lasts < maxPause
+			return isLeft && (h.kind == lostSession || (h.kind == lostLogin && !loginWaits))
+		},
+	},
+	{
+		name:    "a refused connection marks a server down at once",
+		section: "health-checks.md#server-states",
+		covers: func(s site, h harm) bool {
+			escapesPlainChecks := s.fault.kills && s.lasts < plainFall*s.plainCheckInterval()
+			return escapesPlainChecks && s.hits(h.home) && h.wait <= s.lasts+plainRise*s.checkInterval+slack
+		},
+	},
+	{
+		name:    "servers beyond max-ejected keep some users for 20 s",
+		section: "health-checks.md#servers-that-are-outdone",
+		covers: func(s site, h harm) bool {
+			isSpared := s.exceedsMaxEjected() && s.hasWorkingServer() && s.fault.failsEverything() && !s.fault.kills
+			asksItFirst := s.keys == onlyIP && !s.usesWebSocket
+			isHeld := s.hasLoginCookies() && s.hits(h.home)
+			waitsForSession := h.kind == sessionWait && (isHeld || asksItFirst)
+			waitsForPage := h.kind == pageWait && isHeld && s.fault == notFound
+			return isSpared && (waitsForSession || waitsForPage) && s.isWithinPause(h)
+		},
+	},
+	{
+		name:    "pages wait 20 s for a silent server",
+		section: "routing.md#when-a-users-server-fails",
+		covers: func(s site, h harm) bool {
+			return s.fault.freezes && s.hasLoginCookies() && s.hits(h.home) && h.isWait() && s.isWithinPause(h)
+		},
+	},
+	{
+		name:    "after a long outage of all servers, addresses move to the first that recovers",
+		section: "routing.md#routing-by-ip-address-alone",
+		covers: func(s site, h harm) bool {
+			isLongOutage := s.allFail() && s.fault.failsEverything() && s.lasts > maxPause && s.lasts < wholeRun
+			return s.keys == onlyIP && s.servers > 1 && isLongOutage && h.isLoss()
+		},
+	},
+	{
+		name:    "the maintenance page waits for a silent server, or one without visitors",
+		section: "existing-servers.md#show-a-maintenance-page",
+		covers: func(s site, h harm) bool {
+			isDue := s.backup == maintenancePage && s.allFail()
+			waitsForSilentServer := s.fault.freezes && s.isWithinPause(h)
+			newVisitorsTryEachServer := s.isBusy && s.keys != onlyIP
+			hasUntriedServer := s.fault == databaseOutage && h.visitedServers < s.servers && !newVisitorsTryEachServer
+			return isDue && h.kind == pageWait && (waitsForSilentServer || hasUntriedServer)
+		},
+	},
+	{
+		name:    "a page's 404 is no failure",
+		section: "health-checks.md#how-servers-are-ranked",
+		covers: func(s site, h harm) bool {
+			backupIsNoWitness := s.backup == maintenancePage || s.backup == backupBehindLogin
+			return s.fault == notFound && s.allFail() && backupIsNoWitness && s.client.logsIn && h.isWait()
+		},
+	},
+	{
+		name:    "a check that always fails hides a fault",
+		section: "health-checks.md#what-the-balancer-cannot-know",
+		covers: func(s site, h harm) bool {
+			// If only the health page is at fault, the checks of the Bayeux endpoint still find a server that fails everything.
+			isHidden := !s.fault.kills && (s.check == checkConnect || !s.fault.failsEverything())
+			return s.hasBadCheck && isHidden && s.fault.fails(s.check) && s.hits(h.home) && h.isWait()
+		},
+	},
+}
+
+// exceptionFor returns the name of the first exception that covers a harm, or "".
+func (s site) exceptionFor(h harm) string {
+	if i := slices.IndexFunc(exceptions, func(e exception) bool { return e.covers(s, h) }); i >= 0 {
+		return exceptions[i].name
+	}
+	return ""
+}
+
+// unexcused returns the harms that no exception covers.
+func (s site) unexcused(harms []harm) []harm {
+	return slices.DeleteFunc(slices.Clone(harms), func(h harm) bool { return s.exceptionFor(h) != "" })
+}
+
+// These times are those of the manual. They are not taken from the balancer, so that a change there does not widen an exception.
+const (
+	toleratedErrors        = 3 * time.Second
+	toleratedFreeze        = 4 * time.Second
+	toleratedHealthFailure = 5 * time.Second
+	maxPause               = 20 * time.Second
+)
+
+// outlastsTolerance reports whether the checks see the fault for long enough to leave its server.
+func (s site) outlastsTolerance() bool {
+	tolerated := toleratedHealthFailure
+	switch {
+	case !s.fault.fails(s.check):
+		return false
+	case s.fault.kills:
+		tolerated = 0
+	case s.fault.freezes:
+		tolerated = toleratedFreeze
+	case s.fault.status != 0:
+		tolerated = toleratedErrors
+	}
+	return s.lasts > max(tolerated, (plainFall-1)*s.checkInterval)
+}
+
+// isWithinPause reports whether a wait has ended soon after maxPause, which counts from a failed check.
+func (s site) isWithinPause(h harm) bool { return h.wait <= maxPause+slack+plainFall*s.checkInterval }
+
+func (s site) hasWorkingServer() bool {
+	return !s.allFail() || s.backup == plainBackup || s.backup == backupBehindLogin
+}
+
+// exceedsMaxEjected reports whether the fault hits more than half of the listed servers, rounded up.
+func (s site) exceedsMaxEjected() bool {
+	listed := s.servers
+	if s.backup != noBackup {
+		listed++
+	}
+	return s.failing > (listed+1)/2
+}
+
+// hasLoginCookies reports whether the affinity cookie binds the users to their servers.
+func (s site) hasLoginCookies() bool { return s.client.logsIn && s.keys != onlyIP }
