@@ -7,7 +7,7 @@ type client struct {
 	keepsCookies bool
 	// logsIn says that it loads pages, which log it in. Only that server knows the login, and the others deny its handshakes.
 	logsIn bool
-	// onlyPolls says that it uses no WebSocket, even at a site whose clients otherwise would.
+	// onlyPolls says that drawSite gives its sites no WebSocket.
 	onlyPolls bool
 	// otherTransport is what its handshake offers beside long-polling. The balancer recognizes Faye's client by it.
 	otherTransport string

@@ -10,8 +10,9 @@ const (
 	// slack is how much longer users may wait behind one proxy before that counts. The checks of the two are not in step, and clients
 	// pause before they retry.
 	slack = 8 * time.Second
-	// loginSlack is how many more logins a user may lose who loses one behind both proxies.
-	loginSlack = 2
+	// lossesOfOneMove is how many logins or sessions it can cost to leave a server and to return. A user with losses behind both
+	// proxies may have so many more behind one.
+	lossesOfOneMove = 2
 )
 
 // harmKind is a way in which users can be worse off.
@@ -26,11 +27,12 @@ const (
 
 // harm is something that a user meets behind one proxy, and is spared behind the other.
 type harm struct {
-	kind harmKind
-	user int
-	home int           // the server of the user's first session
-	wait time.Duration // zero for a loss
+	kind   harmKind
+	wait   time.Duration // zero for a loss
+	losses int           // zero for a wait
 
+	user           int
+	home           int // the server of the user's first session
 	visitedServers int // how many servers are the home of a user who keeps opening pages
 }
 
@@ -41,17 +43,11 @@ func (h harm) String() string {
 	if h.isWait() {
 		return fmt.Sprintf("%s (user %d, %.0f s)", h.kind, h.user, h.wait.Seconds())
 	}
-	return fmt.Sprintf("%s (user %d)", h.kind, h.user)
+	return fmt.Sprintf("%s (user %d, %d in all)", h.kind, h.user, h.losses)
 }
 
-// harmsOf returns the harms in one run that the other run of the same site does not have. A wait is compared with the longest of any
-// user, because it is chance whose retry comes at a good moment. A loss is compared with the same user's.
-func harmsOf(run, other []outcome) (harms []harm) {
-	var otherSessionWait, otherPageWait time.Duration
-	for _, o := range other {
-		otherSessionWait = max(otherSessionWait, o.sessionWait.longest)
-		otherPageWait = max(otherPageWait, o.pageWait.longest)
-	}
+// harmsOf returns the harms in one run that the other run of the site does not have.
+func (s site) harmsOf(run, other []outcome) (harms []harm) {
 	isVisited := map[int]bool{}
 	for n, own := range run {
 		if !staysOnPage(n) {
@@ -59,22 +55,49 @@ func harmsOf(run, other []outcome) (harms []harm) {
 		}
 	}
 	for n, own := range run {
-		addIf := func(holds bool, kind harmKind, wait time.Duration) {
-			if holds {
-				harms = append(harms, harm{kind: kind, user: n, home: own.home, wait: wait, visitedServers: len(isVisited)})
-			}
+		for _, h := range append(s.longerWaits(own, other), furtherLosses(own, other[n])...) {
+			h.user = n
+			h.home = own.home
+			h.visitedServers = len(isVisited)
+			harms = append(harms, h)
 		}
-		addIf(own.sessionWait.longest > otherSessionWait+slack, sessionWait, own.sessionWait.longest)
-		addIf(own.pageWait.longest > otherPageWait+slack, pageWait, own.pageWait.longest)
+	}
+	return harms
+}
 
-		twin := other[n]
-		lossBoughtWayIn := twin.endsLockedOut || twin.sessionWait.longest >= own.sessionWait.longest+slack
-		if lossBoughtWayIn {
-			continue
+// longerWaits compares a user's waits with the longest in the other run, because it is chance whose retry comes at a good moment.
+// A user whose server is well is compared only with such users.
+func (s site) longerWaits(own outcome, other []outcome) (harms []harm) {
+	var forSession, forPage time.Duration
+	for _, o := range other {
+		if s.hits(own.home) || !s.hits(o.home) {
+			forSession = max(forSession, o.sessionWait.longest)
+			forPage = max(forPage, o.pageWait.longest)
 		}
-		losesMoreLogins := (own.lostLogins > 0 && twin.lostLogins == 0) || own.lostLogins > twin.lostLogins+loginSlack
-		addIf(losesMoreLogins, lostLogin, 0)
-		addIf(own.lostSessions > 0 && twin.lostSessions == 0, lostSession, 0)
+	}
+	if own.sessionWait.longest > forSession+slack {
+		harms = append(harms, harm{kind: sessionWait, wait: own.sessionWait.longest})
+	}
+	if own.pageWait.longest > forPage+slack {
+		harms = append(harms, harm{kind: pageWait, wait: own.pageWait.longest})
+	}
+	return harms
+}
+
+// furtherLosses compares a user's losses with those of the same user in the other run. They do not count if they have bought a way in.
+func furtherLosses(own, twin outcome) (harms []harm) {
+	getsInSooner := (twin.endsLockedOut && !own.endsLockedOut) || twin.sessionWait.longest >= own.sessionWait.longest+slack
+	if getsInSooner {
+		return nil
+	}
+	isMore := func(losses, twinLosses int) bool {
+		return (losses > 0 && twinLosses == 0) || losses > twinLosses+lossesOfOneMove
+	}
+	if isMore(own.lostLogins, twin.lostLogins) {
+		harms = append(harms, harm{kind: lostLogin, losses: own.lostLogins})
+	}
+	if isMore(own.lostSessions, twin.lostSessions) {
+		harms = append(harms, harm{kind: lostSession, losses: own.lostSessions})
 	}
 	return harms
 }
@@ -90,8 +113,8 @@ func (s site) compare(t *testing.T, seed uint64) comparison {
 	behindBalancer := s.run(t, seed, startBalancer)
 	behindPlain := s.run(t, seed, plainProxyLike(behindBalancer))
 	return comparison{
-		worse:   harmsOf(behindBalancer, behindPlain),
-		better:  harmsOf(behindPlain, behindBalancer),
+		worse:   s.harmsOf(behindBalancer, behindPlain),
+		better:  s.harmsOf(behindPlain, behindBalancer),
 		details: describe(behindBalancer, behindPlain),
 	}
 }

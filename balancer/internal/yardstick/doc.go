@@ -11,8 +11,8 @@
 //	go test ./balancer/internal/yardstick -v -run Seeded -first 31 -sites 1   one of them, with what its users have met
 //
 // To add a fault, describe it in fault_test.go. To add a kind of client, describe it in client_test.go. If the existing fields cannot
-// say what it does, add one, and read it in server_test.go or user_test.go. Then add it to the choices in drawSite, which changes
-// the site that each seed stands for.
+// say what it does, add one, and read it in server_test.go or user_test.go. For a fault, also tell fault.fails whether checks
+// notice it. Then add it to the choices in drawSite, which changes the site that each seed stands for.
 //
 // The sites have no comets, no drains and no TLS, and virtual time bypasses the fast path. No client imitates Faye's simultaneous
 // upgrade and handshake.

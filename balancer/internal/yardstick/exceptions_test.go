@@ -20,7 +20,8 @@ var exceptions = []exception{
 		covers: func(s site, h harm) bool {
 			isLeft := s.hits(h.home) && s.hasWorkingServer() && s.outlastsTolerance()
 			loginWaits := s.fault.freezes && s.keys != onlyIP && s.lasts < maxPause
-			return isLeft && (h.kind == lostSession || (h.kind == lostLogin && !loginWaits))
+			isCostOfMove := h.kind == lostSession || (h.kind == lostLogin && !loginWaits)
+			return isLeft && isCostOfMove && h.losses <= lossesOfOneMove
 		},
 	},
 	{
@@ -28,7 +29,7 @@ var exceptions = []exception{
 		section: "health-checks.md#server-states",
 		covers: func(s site, h harm) bool {
 			escapesPlainChecks := s.fault.kills && s.lasts < plainFall*s.plainCheckInterval()
-			return escapesPlainChecks && s.hits(h.home) && h.wait <= s.lasts+plainRise*s.checkInterval+slack
+			return escapesPlainChecks && s.hits(h.home) && s.endsWithFault(h) && h.losses <= lossesOfOneMove
 		},
 	},
 	{
@@ -36,9 +37,9 @@ var exceptions = []exception{
 		section: "health-checks.md#servers-that-are-outdone",
 		covers: func(s site, h harm) bool {
 			isSpared := s.exceedsMaxEjected() && s.hasWorkingServer() && s.fault.failsEverything() && !s.fault.kills
-			asksItFirst := s.keys == onlyIP && !s.usesWebSocket
+			pollsGoThere := !s.usesWebSocket && (s.keys == onlyIP || s.hits(h.home))
 			isHeld := s.hasLoginCookies() && s.hits(h.home)
-			waitsForSession := h.kind == sessionWait && (isHeld || asksItFirst)
+			waitsForSession := h.kind == sessionWait && (isHeld || pollsGoThere)
 			waitsForPage := h.kind == pageWait && isHeld && s.fault == notFound
 			return isSpared && (waitsForSession || waitsForPage) && s.isWithinPause(h)
 		},
@@ -55,7 +56,7 @@ var exceptions = []exception{
 		section: "routing.md#routing-by-ip-address-alone",
 		covers: func(s site, h harm) bool {
 			isLongOutage := s.allFail() && s.fault.failsEverything() && s.lasts > maxPause && s.lasts < wholeRun
-			return s.keys == onlyIP && s.servers > 1 && isLongOutage && h.isLoss()
+			return s.keys == onlyIP && s.servers > 1 && isLongOutage && h.isLoss() && h.losses <= lossesOfOneMove
 		},
 	},
 	{
@@ -66,7 +67,7 @@ var exceptions = []exception{
 			waitsForSilentServer := s.fault.freezes && s.isWithinPause(h)
 			newVisitorsTryEachServer := s.isBusy && s.keys != onlyIP
 			hasUntriedServer := s.fault == databaseOutage && h.visitedServers < s.servers && !newVisitorsTryEachServer
-			return isDue && h.kind == pageWait && (waitsForSilentServer || hasUntriedServer)
+			return isDue && h.kind == pageWait && (waitsForSilentServer || hasUntriedServer) && s.endsWithFault(h)
 		},
 	},
 	{
@@ -74,16 +75,18 @@ var exceptions = []exception{
 		section: "health-checks.md#how-servers-are-ranked",
 		covers: func(s site, h harm) bool {
 			backupIsNoWitness := s.backup == maintenancePage || s.backup == backupBehindLogin
-			return s.fault == notFound && s.allFail() && backupIsNoWitness && s.client.logsIn && h.isWait()
+			return s.fault == notFound && s.allFail() && backupIsNoWitness && s.client.logsIn && h.isWait() && s.endsWithFault(h)
 		},
 	},
 	{
-		name:    "a check that always fails hides a fault",
+		name:    "a check that always fails misleads the balancer",
 		section: "health-checks.md#what-the-balancer-cannot-know",
 		covers: func(s site, h harm) bool {
 			// If only the health page is at fault, the checks of the Bayeux endpoint still find a server that fails everything.
 			isHidden := !s.fault.kills && (s.check == checkConnect || !s.fault.failsEverything())
-			return s.hasBadCheck && isHidden && s.fault.fails(s.check) && s.hits(h.home) && h.isWait()
+			staysAtFault := isHidden && s.fault.fails(s.check) && s.hits(h.home) && h.isWait() && s.endsWithFault(h)
+			losesAddress := s.check == checkConnect && s.keys == onlyIP && h.isLoss() && h.losses <= lossesOfOneMove
+			return s.hasBadCheck && (staysAtFault || losesAddress)
 		},
 	},
 }
@@ -127,6 +130,9 @@ func (s site) outlastsTolerance() bool {
 
 // isWithinPause reports whether a wait has ended soon after maxPause, which counts from a failed check.
 func (s site) isWithinPause(h harm) bool { return h.wait <= maxPause+slack+plainFall*s.checkInterval }
+
+// endsWithFault reports whether a wait has been no longer than the fault, and the checks that see it end.
+func (s site) endsWithFault(h harm) bool { return h.wait <= s.lasts+plainRise*s.checkInterval+slack }
 
 func (s site) hasWorkingServer() bool {
 	return !s.allFail() || s.backup == plainBackup || s.backup == backupBehindLogin

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// namedSites have shown faults of a release. Each runs once with each of its seeds, so choose a site that is far from any threshold,
-// and seeds with which the faulty release fails every time.
+// namedSites have shown faults of a release, or of a draft of a rule. Each runs once with each of its seeds, so choose a site that is far from any threshold,
+// and seeds with which the faulty code fails every time.
 var namedSites = map[string]struct {
 	site  site
 	seeds []uint64
@@ -38,6 +38,10 @@ var namedSites = map[string]struct {
 	},
 	"returning browsers never get the maintenance page": {
 		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: wholeRun},
+		[]uint64{0, 1},
+	},
+	"the maintenance page costs no login": {
+		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: 15 * time.Second},
 		[]uint64{0, 1},
 	},
 }

@@ -3,6 +3,7 @@ package yardstick
 import (
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -85,11 +86,13 @@ func (p *plainProxy) forward(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, r)
 }
 
-// choose returns the first server that is up, or nil: the cookie's, the user's home, the other regular ones, and the backup.
+// choose returns the first server that is up, or nil: the cookie's, the user's home, and the other regular ones. The backup gets other
+// users only while all of those are down.
 func (p *plainProxy) choose(r *http.Request, except *server) *server {
 	user, _ := strconv.Atoi(r.Header.Get(userHeader))
 	all := p.world.servers
-	regular := p.world.site.servers
+	regular := all[:p.world.site.servers]
+	isUp := func(s *server) bool { return !p.isDown[s.number].Load() }
 	var candidates []*server
 	for _, s := range all {
 		if s.name() == cookieOf(r, plainCookie) {
@@ -98,10 +101,13 @@ func (p *plainProxy) choose(r *http.Request, except *server) *server {
 	}
 	candidates = append(candidates, all[p.homes[user]])
 	for i := range regular {
-		candidates = append(candidates, all[(user+i)%regular])
+		candidates = append(candidates, regular[(user+i)%len(regular)])
 	}
-	for _, s := range append(candidates, all[regular:]...) {
-		if s != except && !p.isDown[s.number].Load() {
+	if !slices.ContainsFunc(regular, isUp) {
+		candidates = append(candidates, all[len(regular):]...)
+	}
+	for _, s := range candidates {
+		if s != except && isUp(s) {
 			return s
 		}
 	}

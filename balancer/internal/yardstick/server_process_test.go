@@ -38,13 +38,19 @@ func serverOf(id string) (server int) {
 	return server
 }
 
-// renew prolongs a login or session, and reports whether the process knows it.
-func (p *process) renew(id string, lifetime time.Duration) bool {
+func (p *process) knows(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Now().After(p.expires[id]) {
+	return !time.Now().After(p.expires[id])
+}
+
+// renew prolongs a login or session, and reports whether the process knows it.
+func (p *process) renew(id string, lifetime time.Duration) bool {
+	if !p.knows(id) {
 		return false
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.expires[id] = time.Now().Add(lifetime)
 	return true
 }

@@ -72,6 +72,9 @@ func (u *user) live(arrival time.Time) outcome {
 		u.needsPage = u.world.site.client.logsIn && !isCached
 		u.visit(next)
 	}
+	if u.session != "" && !u.world.servers[serverOf(u.session)].process.Load().knows(u.session) {
+		u.loseSession() // Nobody has told the user yet.
+	}
 	u.met.endRun()
 	return u.met
 }
@@ -150,12 +153,16 @@ func (u *user) connect(timeout time.Duration, fields string) bool {
 	reply := u.conn.send(timeout, fmt.Sprintf(`{"id":"1","channel":"/meta/connect","clientId":%q%s}`, u.session, fields))
 	u.isConnected = reply.Successful
 	if strings.HasPrefix(reply.Error, "402") {
-		u.session = ""
-		if staysOnPage(u.number) { // Whether the others notice a loss before they leave is chance.
-			u.met.lostSessions++
-		}
+		u.loseSession()
 	}
 	return u.isConnected
+}
+
+func (u *user) loseSession() {
+	u.session = ""
+	if staysOnPage(u.number) { // Whether the others notice a loss before they leave is chance.
+		u.met.lostSessions++
+	}
 }
 
 // poll sends a connect that the server holds. It is no failure if the user leaves meanwhile.
