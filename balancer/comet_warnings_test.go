@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -44,6 +45,22 @@ func TestStatusSaysOnlyWhatWasSeen(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestStatusNamesAServerThatIsOutdone(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication, roleApplication, roleApplication}, func(cfg *Config) { cfg.Outliers.MaxEjected = 1 })
+		s.servers[0].begin(faultHealth)
+		time.Sleep(10 * time.Second)
+		s.servers[1].begin(faultHealth)
+		time.Sleep(10 * time.Second)
+		for i, want := range []bool{false, true, false} { // down, spared, healthy
+			if got := s.servers[i].status().Warnings; strings.Contains(strings.Join(got, "\n"), "outdone") != want {
+				t.Errorf("server %d has the warnings %q, want it named as outdone: %v", i, got, want)
+			}
 		}
 	})
 }

@@ -169,7 +169,9 @@ func TestMoveByADrainDoesNotSlowTheNextSession(t *testing.T) {
 		b.untilState(leaving, lifecycle.Draining)
 		ip, moved, next := netip.MustParseAddr("127.0.0.1"), leaving.clientID(), other.clientID()
 		b.lossBackoff.NoteSession(ip, moved, time.Now())
-		b.delaySessionLost(&request{conf: b.live.current.Load(), RoutingKeys: fleet.RoutingKeys{IP: ip, ClientID: moved}})
+		if b.delaySessionLost(&request{conf: b.live.current.Load(), RoutingKeys: fleet.RoutingKeys{IP: ip, ClientID: moved}}) {
+			t.Error("the client is said to keep losing its sessions")
+		}
 		b.lossBackoff.NoteSession(ip, next, time.Now())
 		if b.lossBackoff.MayDelay(next) {
 			t.Error("the move counts as a loss")

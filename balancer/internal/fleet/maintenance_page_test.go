@@ -73,3 +73,30 @@ func TestUsersOfASilentServerWaitForItBesideAMaintenancePage(t *testing.T) {
 		b.wantAppRequestWithAffinity(b.comet("c0:80"), "c0:80")
 	})
 }
+
+func TestReturningUsersGetTheSameMaintenancePageAsOthersAtTheirAddress(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
+		b.fails("sorry0:80", errMaintenancePage)
+		b.fails("sorry1:80", errMaintenancePage)
+		b.setList("http://c0:80", "http://sorry0:80 backup", "http://sorry1:80 backup")
+		b.after(time.Minute)
+		server := b.comet("c0:80")
+		b.fails("c0:80", errHealthPage)
+		b.until("c0:80", lifecycle.Suspect)
+		server.NoteFailed(KindAppRequest)
+		b.after(2 * evidenceTime)
+		for i := range 20 {
+			want := chooseByHashAmong(b.fleet.Snapshot().Comets, testKey(i), workAppRequest.rank)
+			got := b.fleet.Route(&RoutingKeys{Kind: KindAppRequest, IP: testIP(i), Login: boundTo(server)})
+			if got.Comet != want || !want.isMaintenancePage() || got.Reason != ReasonPageRehomed {
+				t.Errorf("user %d goes to %s as %s, want %s as %s", i, got.Comet.Addr, got.Reason, want.Addr, ReasonPageRehomed)
+			}
+		}
+		// Assessments change while a request is being routed, so there may be no server by then.
+		if page := testSnapshot().maintenancePageFor(server, testKey(0)); page != nil {
+			t.Errorf("got %s without any server, want none", page.Addr)
+		}
+	})
+}

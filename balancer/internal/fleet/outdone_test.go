@@ -184,3 +184,78 @@ func TestUpgradeReturnsToAQuietServerThatIsNotOutdone(t *testing.T) {
 		b.wantRoute("an upgrade", RoutingKeys{Upgrade: true, Cookie: sticky.NewCookie(quiet.NameTag)}, quiet)
 	})
 }
+
+func TestOnlyAddressesLeaveAServerThatHasFailedEverybodyButIsNotOutdone(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
+		b.failEverywhere(responds(healthcheck.ServerError))
+		b.serveFor("c1:80", KindBayeux, MaxPause)
+		quiet := b.comet("c0:80")
+		quiet.NoteFailed(KindAppRequest)
+		b.after(time.Second)
+		b.wantAppRequestWithAffinity(quiet, "c0:80")
+
+		b.reload(func(s *Settings) { s.Keys = Keys{IP: true} })
+		b.wantRoute("a handshake", RoutingKeys{Handshake: true}, b.comet("c1:80"))
+		if b.fleet.Shuns(quiet, testKey(1), 0) {
+			t.Error("a handshake leaves its WebSocket, want it to stay")
+		}
+	})
+}
+
+func TestHandshakeStaysOnItsWebSocketIfTheRivalHasDied(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b, server, _ := startOutdone(t, Keys{IP: true})
+		b.refuses("backup:80")
+		b.until("backup:80", lifecycle.Down)
+		if b.fleet.Shuns(server, testKey(1), 0) {
+			t.Error("a handshake leaves its WebSocket, although there is no other server")
+		}
+	})
+}
+
+func TestLoginsStayAtASilentServerThatIsOutdoneUntilItsPauseEnds(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
+		b.addUntriedBackup("backup:80", true)
+		server := b.comet("c0:80")
+		b.silent("c0:80")
+		b.after(3 * evidenceTime)
+		if !server.assessment().isOutdone {
+			t.Fatal("the server is not outdone")
+		}
+		b.wantAppRequestWithAffinity(server, "c0:80")
+		b.after(MaxPause)
+		b.want("c0:80", lifecycle.Suspect)
+		b.wantAppRequestWithAffinity(server, "backup:80")
+		b.reload(func(s *Settings) { s.Keys = Keys{IP: true} })
+		b.wantRoute("a page by its address", RoutingKeys{Kind: KindAppRequest}, b.comet("backup:80"))
+		if server.assessment().holdsLogins {
+			t.Error("the server still holds its logins")
+		}
+	})
+}
+
+func TestRoutingKnowsAtOnceThatAServerIsOutdone(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
+		b.addUntriedBackup("backup:80", true)
+		server := b.comet("c0:80")
+		b.fails("c0:80", errHealthPage)
+		hasVerdict := func() bool {
+			b.fleet.mu.Lock()
+			defer b.fleet.mu.Unlock()
+			return server.isOutdone
+		}
+		for began := time.Now(); !hasVerdict() && time.Since(began) < 2*evidenceTime; {
+			b.after(10 * time.Millisecond)
+		}
+		if !server.assessment().isOutdone {
+			t.Error("the assessment lacks the verdict")
+		}
+	})
+}
