@@ -10,7 +10,7 @@ updates:
       nats-needs-full-ci:
         patterns: ["github.com/nats-io/*"]
       # A newer compress fails TestImportersCanWriteCompressedMessages, and a newer fasthttp needs it. In a group of their
-      # own, the two block no other update.
+      # own, the two do not hold up the group "go". nats-server 2.15.4 needs that compress too, so its update has to wait.
       compress-and-fasthttp:
         patterns: ["github.com/klauspost/compress", "github.com/valyala/fasthttp"]
       go:

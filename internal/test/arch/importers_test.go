@@ -11,7 +11,8 @@ import (
 )
 
 // Each version in go.mod is a minimum for the programs that import Halley. From klauspost/compress 1.21.0 on, every compressed write of
-// fasthttp/websocket 1.5.12 fails. Halley writes none, so only this test notices such an update. fasthttp 1.84 needs the newer compress.
+// fasthttp/websocket 1.5.12 fails. Halley writes none, so only this test notices such an update.
+// fasthttp 1.84 needs the newer compress, and so does nats-server 2.15.4.
 func TestImportersCanWriteCompressedMessages(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
