@@ -41,8 +41,8 @@ var namedSites = map[string]struct {
 		[]uint64{0, 1},
 	},
 	"the maintenance page costs no login": {
-		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: 15 * time.Second},
-		[]uint64{0, 1},
+		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: 15 * time.Second, stagger: 2 * time.Second},
+		[]uint64{3, 5},
 	},
 }
 
