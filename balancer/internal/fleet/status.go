@@ -23,7 +23,7 @@ type Status struct {
 	CheckError string
 	// Spared says that it is not marked down only because no other server does better, or because of MaxEjected.
 	Spared bool
-	// IsOutdone says that it is not marked down, although another server's checks go better.
+	// IsOutdone says that it is not marked down, although another server's checks have gone better.
 	IsOutdone bool
 	// Finding says in sentences what its assessment adds to Reason, if anything.
 	Finding string

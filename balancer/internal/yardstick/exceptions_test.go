@@ -37,11 +37,9 @@ var exceptions = []exception{
 		section: "health-checks.md#servers-that-are-outdone",
 		covers: func(s site, h harm) bool {
 			isSpared := s.exceedsMaxEjected() && s.hasWorkingServer() && s.fault.failsEverything() && !s.fault.kills
-			pollsGoThere := !s.usesWebSocket && (s.keys == onlyIP || s.hits(h.home))
-			isHeld := s.hasLoginCookies() && s.hits(h.home)
-			waitsForSession := h.kind == sessionWait && (isHeld || pollsGoThere)
-			waitsForPage := h.kind == pageWait && isHeld && s.fault == notFound
-			return isSpared && (waitsForSession || waitsForPage) && s.isWithinPause(h)
+			waitsForSession := h.kind == sessionWait && (s.hasLoginCookies() || !s.usesWebSocket)
+			waitsForPage := h.kind == pageWait && s.hasLoginCookies() && s.fault == notFound
+			return isSpared && s.hits(h.home) && (waitsForSession || waitsForPage) && s.isWithinPause(h)
 		},
 	},
 	{
@@ -85,7 +83,8 @@ var exceptions = []exception{
 			// If only the health page is at fault, the checks of the Bayeux endpoint still find a server that fails everything.
 			isHidden := !s.fault.kills && (s.check == checkConnect || !s.fault.failsEverything())
 			staysAtFault := isHidden && s.fault.fails(s.check) && s.hits(h.home) && h.isWait() && s.endsWithFault(h)
-			losesAddress := s.check == checkConnect && s.keys == onlyIP && h.isLoss() && h.losses <= lossesOfOneMove
+			hasStandIn := s.servers > 1 || s.backup != noBackup
+			losesAddress := s.check == checkConnect && s.keys == onlyIP && hasStandIn && h.isLoss() && h.losses <= lossesOfOneMove
 			return s.hasBadCheck && (staysAtFault || losesAddress)
 		},
 	},
