@@ -104,3 +104,16 @@ func TestSkippedTestsRunOnceBeforeALanding(t *testing.T) {
 		}
 	}
 }
+
+// The test of the seeded sites skips itself without the flag -sites, so its stage would still pass if it lost that flag.
+func TestSeededSitesRunBeforeARelease(t *testing.T) {
+	stages := strings.Fields(submatch(t, ".ci/run", `(?ms)^before_release=\(([^)]+)\)`))
+	if !slices.Contains(stages, "yardstick") {
+		t.Errorf("got the stages %v, want yardstick among them", stages)
+	}
+	test := submatch(t, "balancer/internal/yardstick/seeded_test.go", `(?m)^func (Test\w+)`)
+	calls := recordStages(t, "yardstick")
+	if len(calls) != 1 || !calls[0].selects(test) || !strings.Contains(strings.Join(calls[0].args, " "), "-sites 800") {
+		t.Errorf("got the calls %v, want one that runs %s with -sites 800", calls, test)
+	}
+}
