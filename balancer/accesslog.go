@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
+	"github.com/halleycomet/halley/internal/program/redact"
 	"github.com/valyala/fasthttp"
 )
 
@@ -60,11 +61,9 @@ func describeCtx(ctx *fasthttp.RequestCtx, f *accesslog.Request) {
 }
 
 func describeHeader(h *fasthttp.RequestHeader, f *accesslog.Request) {
-	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()
+	f.Method, f.Proto, f.Host = h.Method(), h.Protocol(), h.Host()
+	f.Target = redact.ClientID(h.RequestURI(), h.Peek(fasthttp.HeaderAccept))
 	f.Agent, f.Referer = h.UserAgent(), h.Referer()
-	if string(h.Peek(fasthttp.HeaderAccept)) == "text/event-stream" {
-		f.Target = accesslog.HideClientID(f.Target)
-	}
 }
 
 // savedRequest describes a finished upgrade request for as long as its tunnel is open.

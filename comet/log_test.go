@@ -94,3 +94,17 @@ func TestTLSPanicEndsOneConnection(t *testing.T) {
 	mustHavePanickedOnce(t, f, logs)
 	f.ws().shake()
 }
+
+// Faye's client tries an EventSource, whose path ends with its clientId, although a comet offers none.
+func TestLogHidesTheClientIDOfAnEventSource(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		core, logs := observer.New(zap.DebugLevel)
+		f := start(t, func(c *Config) { c.Log = zap.New(core) })
+		f.request("GET", "/cometd/"+f.handshake(), "", "Accept: text/event-stream")
+		refusals := logs.FilterMessage("refused").All()
+		if len(refusals) != 1 || refusals[0].ContextMap()["path"] != "/cometd/xxxxx" {
+			t.Errorf("got the refusals %v, want one of /cometd/xxxxx", refusals)
+		}
+	})
+}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/program/redact"
 )
 
 const (
@@ -92,6 +94,9 @@ func (l *Log) open() (err error) {
 	l.out = bufio.NewWriterSize(l.file, bufferSize)
 	return nil
 }
+
+// hideSecrets returns the logged part of a URL without its secrets. One more byte is left, so that the line marks the cut.
+func hideSecrets(url []byte) []byte { return redact.Parameters(url[:min(len(url), maxText+1)]) }
 
 // Append queues the line of an entry. It never waits, and keeps nothing of the entry.
 func (l *Log) Append(e *Entry) {

@@ -40,10 +40,10 @@ gone          1: closed with 1006
 	}
 }
 
-func TestReportHidesThePassword(t *testing.T) {
+func TestReportHidesTheCredentialsOfItsURL(t *testing.T) {
 	t.Parallel()
-	r := &run{cfg: Config{URL: "http://kim:sesame@a/cometd"}}
-	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd" {
+	r := &run{cfg: Config{URL: "http://kim:sesame@a/cometd?access_token=sesame&v=1"}}
+	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd?access_token=xxxxx&v=1" {
 		t.Error(got)
 	}
 }

@@ -1,5 +1,5 @@
-// Package redact hides the passwords of URLs in what is printed. Unlike [net/url.URL.Redacted], it also works on URLs
-// that do not parse, which are the ones that errors quote.
+// Package redact hides the credentials of URLs in what is printed: passwords, the values of parameters such as access_token,
+// and clientIds. Unlike [net/url.URL.Redacted], it also works on URLs that do not parse, which are the ones that errors quote.
 //
 // The package has no goroutines, no locks and no state.
 package redact
@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// hidden stands for a password, as in package net/url.
+// hidden stands for a secret, as in package net/url.
 const hidden = "xxxxx"
 
 // inText matches a URL from its :// to the last @ of the word, with the password as the second group. An escape is
@@ -22,8 +22,25 @@ var withoutScheme = regexp.MustCompile(`((?:^|[\s"=])[^\s"\\/:@=\[]+:)[^\s"\\/]+
 // portAndPath matches what only looks like a password, in http://host:8080/a@b.
 var portAndPath = regexp.MustCompile(`^[0-9]+[/?#]`)
 
-// Text hides the password of each URL in text.
+// wholeURL matches a URL from its :// to the end of the word, but not the punctuation of the sentence around it.
+var wholeURL = regexp.MustCompile(`://[^\s"'\\]*[^\s"'\\:,;.)]`)
+
+// Text hides the password and the secret [Parameters] of each URL in text.
 func Text(text string) string {
+	text = hidePasswords(text)
+	if !strings.Contains(text, "=") {
+		return text
+	}
+	return wholeURL.ReplaceAllStringFunc(text, hideParameters)
+}
+
+// URL hides the password and the secret [Parameters] in what was given as one URL, even if it lacks the scheme or has spaces.
+func URL(raw string) string { return hideParameters(hidePassword(raw)) }
+
+func hideParameters(url string) string { return string(Parameters([]byte(url))) }
+
+// hidePasswords hides the password of each URL in text.
+func hidePasswords(text string) string {
 	if !strings.Contains(text, "@") {
 		return text
 	}
@@ -37,8 +54,8 @@ func Text(text string) string {
 	})
 }
 
-// URL hides the password in what was given as one URL, even if it lacks the scheme or has spaces.
-func URL(raw string) string {
+// hidePassword hides the password of one URL.
+func hidePassword(raw string) string {
 	start := 0
 	if i := strings.Index(raw, "://"); i >= 0 {
 		start = i + len("://")

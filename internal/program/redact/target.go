@@ -1,4 +1,4 @@
-package accesslog
+package redact
 
 import (
 	"bytes"
@@ -7,21 +7,18 @@ import (
 	"strings"
 )
 
-// hidden stands for a secret.
-const hidden = "xxxxx"
-
-// secretNames end the names of parameters whose values are not logged. JSONP has whole Bayeux messages in "message".
+// secretNames end the names of parameters whose values are hidden. JSONP has whole Bayeux messages in "message".
 var secretNames = []string{"message", "token", "jwt", "authorization", "secret", "password", "sessionid", "clientid"}
 
 // minClientID is the length from which a segment is taken for a clientId.
 const minClientID = 20
 
-// hideSecrets returns the logged part of a URL without the secrets in its query and path parameters.
-func hideSecrets(target []byte) []byte {
+// Parameters returns a URL or a request's target without the secrets in its query and path parameters.
+func Parameters(target []byte) []byte {
 	if bytes.IndexByte(target, '=') < 0 {
 		return target
 	}
-	path, query, hasQuery := bytes.Cut(target[:min(len(target), maxText+1)], []byte{'?'})
+	path, query, hasQuery := bytes.Cut(target, []byte{'?'})
 	shown := appendParameters(nil, path, ";/")
 	if hasQuery {
 		shown = appendParameters(append(shown, '?'), query, "&")
@@ -55,8 +52,12 @@ func isSecret(name string) bool {
 	return slices.ContainsFunc(secretNames, func(end string) bool { return strings.HasSuffix(name, end) })
 }
 
-// HideClientID returns the target of an EventSource without the clientId that Faye puts at the end of its path.
-func HideClientID(target []byte) []byte {
+// ClientID returns a request's target without the clientId that Faye puts at the end of the path of an EventSource.
+// accept is the request's Accept header, by which an EventSource is recognized.
+func ClientID(target, accept []byte) []byte {
+	if string(accept) != "text/event-stream" {
+		return target
+	}
 	path, _, _ := bytes.Cut(target, []byte{'?'})
 	last := bytes.LastIndexByte(path, '/') + 1
 	if len(path)-last < minClientID {

@@ -1,4 +1,4 @@
-package accesslog
+package redact
 
 import (
 	"bytes"
@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestHideSecrets(t *testing.T) {
+func TestParameters(t *testing.T) {
+	t.Parallel()
 	for target, want := range map[string]string{
 		"/cometd?jsonp=f&message=[a;b/c?d=e]&_=1": "/cometd?jsonp=f&message=xxxxx&_=1",
 		"/?%6dessage=a&message=b":                 "/?%6dessage=xxxxx&message=xxxxx",
@@ -14,19 +15,19 @@ func TestHideSecrets(t *testing.T) {
 		"https://h/?access_token=a":               "https://h/?access_token=xxxxx",
 		"/message?token":                          "/message?token",
 	} {
-		if got := string(hideSecrets([]byte(target))); got != want {
+		if got := string(Parameters([]byte(target))); got != want {
 			t.Errorf("%s: %s", target, got)
 		}
 	}
 }
 
-func FuzzHideSecrets(f *testing.F) {
+func FuzzParameters(f *testing.F) {
 	f.Add("/cometd;a=b", "jsonp=f")
 	f.Fuzz(func(t *testing.T, path, query string) {
 		const secret = "sesame"
 		before := url.PathEscape(path) + "?" + query
-		got := hideSecrets([]byte(before + "&message=" + secret))
-		if bytes.Count(got, []byte(secret)) > bytes.Count([]byte(before), []byte(secret)) || len(got) > 3*maxText {
+		got := Parameters([]byte(before + "&message=" + secret))
+		if bytes.Count(got, []byte(secret)) > bytes.Count([]byte(before), []byte(secret)) || len(got) > 2*len(before)+len("&message=xxxxx") {
 			t.Errorf("%q", got)
 		}
 	})
