@@ -109,3 +109,21 @@ func TestCanonicalNames(t *testing.T) {
 		}
 	}
 }
+
+// HAProxy passes its client's Connection on, beside the headers that it has set itself.
+func TestConnectionRemovesNoHeaderOfATrustedProxy(t *testing.T) {
+	t.Parallel()
+	for _, trusted := range []bool{false, true} {
+		var h fasthttp.RequestHeader
+		sent := "GET / HTTP/1.1\r\nHost: a\r\nConnection: keep-alive, X-External\r\nKeep-Alive: 5\r\nX-External: 1\r\n\r\n"
+		if err := h.Read(bufio.NewReader(strings.NewReader(sent))); err != nil {
+			t.Fatal(err)
+		}
+		r := NewRequest(rulesFor(t), &h, netip.MustParseAddr("127.0.0.1"), trusted, false)
+		got := string(r.AppendTo(nil, "a:1", "", ""))
+		hasHopByHop := strings.Contains(got, "Connection") || strings.Contains(got, "Keep-Alive")
+		if strings.Contains(got, "X-External: 1") != trusted || hasHopByHop {
+			t.Errorf("trusted %v: the server gets %q", trusted, got)
+		}
+	}
+}
