@@ -54,6 +54,13 @@ func (s *settings) checkTLS(r *cli.Report) {
 	if s.TLSListen != "" && !s.balancer.TLS.Any() {
 		r.Add("tls-listen", errors.New("needs --tls-cert and --tls-key"))
 	}
+	t := &s.balancer.TLS
+	requiresCertificate := t.ClientCAFile != "" && t.ClientCert == balancer.ClientCertRequire
+	servesPlainPort := s.TLSListen != "" && s.Listen != "" && t.RedirectPort == 0
+	if requiresCertificate && servesPlainPort {
+		r.Warn("tls-client-ca does not protect the plain port of listen, where clients need no certificate; " +
+			"set redirect-https, or remove tls-listen so that listen uses TLS")
+	}
 }
 
 // declareAdmission binds the limits for new sessions and for clients.

@@ -401,3 +401,28 @@ func TestCommandsWarnBeforeAProxySeesTheAdminToken(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckWarnsOfAPlainPortBesideClientCertificates(t *testing.T) {
+	t.Parallel()
+	authority := tlstest.New(t)
+	cert, key := authority.Pair(t, t.TempDir(), time.Now().AddDate(1, 0, 0))
+	const twoPorts = "tls-listen: 127.0.0.1:8443\n"
+	clientCA := fmt.Sprintf("tls-client-ca: %q\n", authority.File)
+	for more, warns := range map[string]bool{
+		clientCA + twoPorts:                                true,
+		clientCA + twoPorts + "redirect-https: 443\n":      false,
+		clientCA + twoPorts + "tls-client-cert: request\n": false,
+		clientCA: false,
+		twoPorts: false,
+	} {
+		settings := filepath.Join(t.TempDir(), "halley.yaml")
+		text := fmt.Sprintf("comets: [http://127.0.0.1:1]\ntls-cert: %q\ntls-key: %q\n%s", cert, key, more)
+		if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		status, _, said := runProgram(t, nil, "config", "--check", settings)
+		if status != 0 || strings.Contains(said, "does not protect the plain port") != warns {
+			t.Errorf("%q: status %d and %q, want 0 and a warning: %v", more, status, said, warns)
+		}
+	}
+}
