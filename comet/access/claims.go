@@ -15,7 +15,9 @@ func (c Claims) find(name string) (any, bool) {
 		return v, true
 	}
 	var at any = map[string]any(c)
-	for key := range strings.SplitSeq(name, ".") {
+	for path, hasMore := name, true; hasMore; {
+		var key string
+		key, path, hasMore = cutKey(path)
 		object, ok := at.(map[string]any)
 		if !ok {
 			return nil, false
@@ -25,6 +27,21 @@ func (c Claims) find(name string) (any, bool) {
 		}
 	}
 	return at, true
+}
+
+// cutKey cuts a path after its first key. A dot after a backslash belongs to the key. Nothing else is tried: if a dot might
+// or might not end a key, users who can name fields of their token could override other claims.
+func cutKey(path string) (key, rest string, hasMore bool) {
+	end := 0
+	for end < len(path) {
+		isEscaped := end > 0 && path[end-1] == '\\'
+		if path[end] == '.' && !isEscaped {
+			break
+		}
+		end++
+	}
+	rest, hasMore = strings.CutPrefix(path[end:], ".")
+	return strings.ReplaceAll(path[:end], `\.`, "."), rest, hasMore
 }
 
 // textOf returns a string or an integer as text. An integer from 2^53 on counts only if the token spells it out.
@@ -63,7 +80,9 @@ func (c Condition) holds(claims Claims) bool {
 	case []any:
 		return slices.ContainsFunc(v, func(item any) bool { return claimEquals(item, c.Contains) })
 	case string:
-		return slices.ContainsFunc(strings.Fields(v), func(word string) bool { return claimEquals(word, c.Contains) })
+		// Some providers write a user's only role as a string, and several roles as a list.
+		isWanted := func(text string) bool { return text != "" && claimEquals(text, c.Contains) }
+		return isWanted(v) || slices.ContainsFunc(strings.Fields(v), isWanted)
 	}
 	return false
 }

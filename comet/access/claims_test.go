@@ -99,3 +99,68 @@ func TestOnlyLongNumbersChangeTheirType(t *testing.T) {
 		t.Errorf("%#v", got)
 	}
 }
+
+func TestOnlyAnEscapedDotBelongsToAKey(t *testing.T) {
+	t.Parallel()
+	claims, err := decodeClaims([]byte(`{"https://shop.example/claims":{"id":"7","a.b":{"c":"deep"}},"x.y":"flat","back\\slash":{"z":"kept"},
+		"meta":{"org":{"role":"member"},"org.role":"admin","org.id":"9","":{"":"empty"}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{
+		`https://shop\.example/claims.id`:     "7",
+		`https://shop\.example/claims.a\.b.c`: "deep",
+		`https://shop.example/claims.id`:      "",
+		`x.y`:                                 "flat",
+		`x\.y`:                                "flat",
+		`back\slash.z`:                        "kept",
+		`meta.org.role`:                       "member",
+		`meta.org\.role`:                      "admin",
+		`meta.org.id`:                         "",
+		`meta..`:                              "empty",
+		`meta\.`:                              "",
+	} {
+		if got := claims.Text(name); got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestRulesNameClaimsWithEscapedDots(t *testing.T) {
+	t.Parallel()
+	rules, err := ParseRules([]byte(`rules:
+  - channel: /admin
+    allow: [subscribe]
+    claims: [{name: 'https://shop\.example/claims.roles', contains: admin}]
+  - channel: /roles/{https://shop\.example/claims.roles}
+    allow: [subscribe]
+`))
+	if err != nil || len(rules.Warnings()) > 0 {
+		t.Fatal(err, rules.Warnings())
+	}
+	claims := Claims{"https://shop.example/claims": map[string]any{"roles": []any{"admin"}}}
+	for channel, want := range map[string]Reason{"/admin": Granted, "/roles/admin": Granted, "/roles/owner": NoClaim} {
+		if got := rules.Decide(Subscribe, channel, claims); got != want {
+			t.Errorf("%s: %s, want %s", channel, got, want)
+		}
+	}
+}
+
+func TestContainsMatchesAWordOrTheWholeString(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		claim, contains string
+		want            bool
+	}{
+		{"Billing Admin", "Billing Admin", true},
+		{"Billing Admin", "Admin", true},
+		{"Billing Admin", "Bill", false},
+		{"Chief Billing Admin", "Billing Admin", false},
+		{"", "", false},
+		{"Admin", "", false},
+	} {
+		if got := (Condition{Name: "role", Contains: c.contains}).holds(Claims{"role": c.claim}); got != c.want {
+			t.Errorf("%q contains %q: %v, want %v", c.claim, c.contains, got, c.want)
+		}
+	}
+}

@@ -61,13 +61,13 @@ type Rule struct {
 // Condition is a condition for a claim. Exactly one of Equals and Contains must be set.
 type Condition struct {
 	// Name is the name of the claim. Dots select nested claims, as in realm_access.roles, unless the token has a claim
-	// with exactly this name.
+	// with exactly this name. A dot after a backslash belongs to its key, as in https://shop\.example/claims.roles.
 	Name string
 	// Equals is the required value: a string, a number or a boolean. Numbers are compared exactly, so give a large one
 	// as an integer or a json.Number.
 	Equals any
-	// Contains is a required element if the claim is a list, or a required word if it is a string of
-	// words separated by spaces, like OAuth's scope.
+	// Contains is a required element if the claim is a list. If the claim is a string that is not empty, Contains is the
+	// whole string, or one of its words separated by spaces, as in OAuth's scope.
 	Contains any
 }
 
