@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/credential"
 )
 
 // SecurityPolicy decides what sessions may do, like CometD's SecurityPolicy. The methods are called
@@ -83,7 +84,14 @@ func (DefaultPolicy) CanPublish(*Session, string, *Message) Decision { return Al
 
 // SetPolicy sets the security policy. Without one, everything is allowed. Call it before Run and
 // before the first request. It removes the [TokenRenewer], which would get past the new policy's CanHandshake.
-func (s *Server) SetPolicy(p SecurityPolicy) { s.policy, s.renewToken = p, nil }
+func (s *Server) SetPolicy(p SecurityPolicy) {
+	s.policy = p
+	s.renewToken = nil
+	// The fields of an earlier policy stay, because the new one may wrap that policy without embedding it.
+	if fields, ok := credential.TokenFieldsOf(p); ok {
+		s.tokenFields = fields
+	}
+}
 
 // authorizeHandshake asks the policy about a handshake.
 func (x *exchange) authorizeHandshake(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {

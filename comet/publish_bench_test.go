@@ -1,11 +1,33 @@
 package comet
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
+
+// BenchmarkPublish is a client's publish without ext, from the parsed message to the socket of one subscriber, under a policy.
+func BenchmarkPublish(b *testing.B) {
+	f := startPrepared(b, nil, func(s *Server) { s.SetPolicy(DefaultPolicy{}) })
+	sinks(b, f, 1)
+	publisher := f.AllSessions()[0]
+	messages, err := bayeux.Parse(fmt.Appendf(nil, `[{"channel":%q,"clientId":%q,"data":%s}]`, crowdRoom, publisher.ID(), roomMessage().Data))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		x := &exchange{srv: f.Server, singleMessage: true, session: (*session)(publisher)}
+		x.handleMessages(messages)
+		if !x.replies[0].Successful {
+			b.Fatal(x.replies[0].Error)
+		}
+		flushed(f)
+	}
+}
 
 // Run with: go test ./comet -run '^$' -bench Crowd -benchtime 1x
 

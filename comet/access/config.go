@@ -51,7 +51,8 @@ type Config struct {
 
 	// Fields [jwt-fields] are the fields of the handshake's ext that may contain the token, in this
 	// order. Names of nested fields are separated by dots. If there is no token in any of them, it is
-	// taken from the Authorization header. Default token and authentication.token.
+	// taken from the Authorization header. With keys, the comet removes those that hold a JWT from clients' publishes.
+	// Default token and authentication.token.
 	Fields []string
 
 	// Anonymous [anonymous] accepts clients without a token or cookie. Clients with an invalid one are still

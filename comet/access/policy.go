@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/comet/internal/credential"
 	"github.com/halleycomet/halley/comet/internal/turn"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/loglimit"
@@ -23,8 +24,13 @@ import (
 // watchPeriod is how often the files are looked at.
 const watchPeriod = 5 * time.Second
 
+// tokenFields is an alias, so that the field by which [Policy] embeds the type is not exported.
+type tokenFields = credential.TokenFields
+
 // Policy is a [comet.SecurityPolicy] built from a [Config]. Its methods may be called from any goroutine.
 type Policy struct {
+	tokenFields // which the comet removes from publishes; fixed after construction, and empty without keys
+
 	// fixed after construction
 	cfg      Config
 	log      *zap.Logger
@@ -56,6 +62,9 @@ func New(cfg Config) (*Policy, error) {
 		cfg.Log = zap.NewNop()
 	}
 	p := &Policy{cfg: cfg, log: cfg.Log.Named("access"), stats: newStats(), buckets: newBuckets()}
+	if len(cfg.keyFiles()) > 0 {
+		p.tokenFields = cfg.Fields
+	}
 	if isURL(cfg.JWKSFile) {
 		var err error
 		p.provider, err = newProvider(cfg.JWKSFile)
@@ -202,9 +211,18 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 
 // identifyClient finds out who has sent a handshake. v is nil without keys.
 func (p *Policy) identifyClient(v *verifier, m *comet.Message) (identity, Denial) {
-	token := p.findToken(m)
-	if v == nil || token == "" {
+	if v == nil {
 		return p.identifyByCookie(m)
+	}
+	if token := p.findExtToken(m); token != "" {
+		return p.identifyByToken(v, token)
+	}
+	token := findHeaderToken(m)
+	switch {
+	case token == "":
+		return p.identifyByCookie(m)
+	case m.Value(credential.ForeignJSONP{}) != nil:
+		return identity{}, DeniedOrigin
 	}
 	return p.identifyByToken(v, token)
 }
@@ -232,11 +250,8 @@ func (p *Policy) findExtToken(m *comet.Message) string {
 	return ""
 }
 
-// findToken finds the token of a handshake, or nothing.
-func (p *Policy) findToken(m *comet.Message) string {
-	if token := p.findExtToken(m); token != "" {
-		return token
-	}
+// findHeaderToken finds the token in the Authorization header of a handshake, or nothing.
+func findHeaderToken(m *comet.Message) string {
 	kind, token, _ := strings.Cut(m.Header("Authorization"), " ")
 	if !strings.EqualFold(kind, "Bearer") {
 		return ""

@@ -32,6 +32,7 @@ const patience = 20 * time.Second
 type guarded struct {
 	t       *testing.T
 	policy  *Policy
+	server  *comet.Server
 	url     string
 	clients *memnet.Host
 	logged  *observer.ObservedLogs
@@ -47,6 +48,12 @@ func file(t *testing.T, name string, data []byte) string {
 }
 
 func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarded {
+	t.Helper()
+	return guardBy(t, (*Policy).Install, change, prepare...)
+}
+
+// guardBy is guard with another way to give the comet its policy.
+func guardBy(t *testing.T, install func(*Policy, *comet.Server), change func(*Config), prepare ...func(*Policy)) *guarded {
 	t.Helper()
 	core, logged := observer.New(zap.InfoLevel)
 	cfg := DefaultConfig()
@@ -65,7 +72,7 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 	if err != nil {
 		t.Fatal(err)
 	}
-	policy.Install(server)
+	install(policy, server)
 	network := testenv.Network(t)
 	network.SetLatency(time.Millisecond)
 	host := network.Host("comet")
@@ -85,7 +92,7 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 			}
 		}
 	})
-	return &guarded{t: t, policy: policy, url: "http://" + ln.Addr().String() + "/cometd", clients: network.Host("clients"), logged: logged}
+	return &guarded{t: t, policy: policy, server: server, url: "http://" + ln.Addr().String() + "/cometd", clients: network.Host("clients"), logged: logged}
 }
 
 // visitor is a client and how it fared.
@@ -93,6 +100,7 @@ type visitor struct {
 	*client.Client
 	t          *testing.T
 	handshakes chan client.Reply
+	heard      chan *bayeux.Message
 	lost       chan error // OnDisconnect
 	ended      chan error // of Run
 }
@@ -108,6 +116,8 @@ func (g *guarded) visit(transport client.Transport, ext func() bayeux.RawJSON, h
 		cfg.Header = http.Header{"Authorization": {header}}
 	}
 	cfg.OnHandshake = func(r client.Reply) { v.handshakes <- r }
+	v.heard = make(chan *bayeux.Message, 8)
+	cfg.OnMessage = func(m *bayeux.Message) { v.heard <- m }
 	cfg.OnDisconnect = func(err error) { v.lost <- err }
 	var err error
 	v.Client, err = client.New(cfg)

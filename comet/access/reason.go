@@ -31,7 +31,8 @@ const (
 	// DeniedKeysPending: the token cannot be checked until the keys have been fetched from their URL. The client is
 	// advised to handshake again.
 	DeniedKeysPending Denial = "keys_pending"
-	// DeniedOrigin: the client has no token, and its cookie does not count; see [comet.Message.OriginChecked].
+	// DeniedOrigin: the client has no token, and its cookie does not count; see [comet.Message.OriginChecked]. Or its
+	// token is in the Authorization header of a JSONP request from an unknown page.
 	DeniedOrigin Denial = "origin"
 	// DeniedCookie: the backend has refused the cookie.
 	DeniedCookie Denial = "cookie"

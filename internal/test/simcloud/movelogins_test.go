@@ -45,13 +45,19 @@ func withTokens(c *simcloud.Cloud, key string) func(*simcloud.CometConfig) {
 	}
 }
 
-// logIn starts a client of the first balancer with a token that has presentKey's signature.
-func logIn(c *simcloud.Cloud, transport client.Transport, user string, lifetime time.Duration, channels ...string) *simcloud.Client {
+// tokenFor returns a token with presentKey's signature.
+func tokenFor(c *simcloud.Cloud, user string, lifetime time.Duration) string {
 	claims := jwt.MapClaims{"sub": user, "exp": time.Now().Add(lifetime).Unix()}
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(presentKey))
 	if err != nil {
 		c.Fatal(err)
 	}
+	return token
+}
+
+// logIn starts a client of the first balancer with a token of tokenFor.
+func logIn(c *simcloud.Cloud, transport client.Transport, user string, lifetime time.Duration, channels ...string) *simcloud.Client {
+	token := tokenFor(c, user, lifetime)
 	return c.Balancers[0].AddClient(transport, channels, func(cfg *client.Config) {
 		cfg.HandshakeExt = func() bayeux.RawJSON { return `{"token":` + bayeux.String(token) + `}` }
 	})
@@ -104,6 +110,28 @@ func TestUserPresenceAndExpiryMoveWithTheSession(t *testing.T) {
 			c.Error("the session has ended before its token")
 		}
 		c.Until("the session has ended with its token", func() bool { return next.Server.Session(id) == nil })
+	})
+}
+
+func TestTokenOfAMovedSessionReachesNoSubscriber(t *testing.T) {
+	forEachTransport(t, func(c *simcloud.Cloud, transport client.Transport) {
+		old := c.AddComets(1, withTokens(c, presentKey))[0]
+		c.AddBalancer()
+		ann := logIn(c, transport, "ann", time.Hour)
+		bob := logIn(c, transport, "bob", time.Hour, room)
+		next := c.AddComets(1, withTokens(c, presentKey))[0]
+		id := ann.ClientID()
+		old.Stop()
+		c.Until("both sessions have moved", func() bool { return next.Arrivals() == 2 })
+
+		ext := `{"note":1,"token":` + bayeux.String(tokenFor(c, "ann", time.Hour)) + `}`
+		if _, err := ann.Batch(c.Context(), []client.Request{{Channel: room, Data: "1", Ext: ext}}); err != nil {
+			c.Fatal(err)
+		}
+		c.Until("the message has arrived", func() bool { return len(bob.Messages(room)) == 1 })
+		if got := bob.Messages(room)[0].Ext; got != `{"note":1}` || ann.ClientID() != id {
+			c.Errorf("the subscriber got the ext %s, and the publisher has begun %d sessions", got, ann.Handshakes())
+		}
 	})
 }
 

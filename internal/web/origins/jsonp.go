@@ -16,8 +16,7 @@ func (p Policy) AllowsJSONP(h *fasthttp.RequestHeader) bool {
 	}
 	host := string(h.Host())
 	if referer := h.Referer(); len(referer) > 0 {
-		page := OfURL(string(referer))
-		return p.Allows(page, host) || Policy{}.Allows(page, host)
+		return p.allowsReferer(referer, host)
 	}
 	if origin := h.Peek(fasthttp.HeaderOrigin); len(origin) > 0 { // a script tag with the attribute crossorigin
 		return p.Allows(string(origin), host)
@@ -27,6 +26,19 @@ func (p Policy) AllowsJSONP(h *fasthttp.RequestHeader) bool {
 		return true
 	}
 	return p.null // "same-site" too: a sibling host is another origin
+}
+
+// AllowsJSONPCredentials says whether a request of callback-polling may act for the user whose credentials a proxy has
+// added. Its Referer must be of a listed origin or of the endpoint's own host, also if the list is empty. With * or null,
+// every request may: all pages can then do the same over the other transports, and the site's own pages are not listed.
+func (p Policy) AllowsJSONPCredentials(h *fasthttp.RequestHeader) bool {
+	return p.any || p.null || p.allowsReferer(h.Referer(), string(h.Host()))
+}
+
+// allowsReferer says whether a Referer is of a listed origin or of the endpoint's own host.
+func (p Policy) allowsReferer(referer []byte, host string) bool {
+	page := OfURL(string(referer))
+	return p.Allows(page, host) || Policy{}.Allows(page, host)
 }
 
 // OfURL returns the origin of a URL such as a Referer: all before its path, or "null" if it has no scheme.
