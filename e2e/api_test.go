@@ -23,7 +23,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-const apiToken = "0123456789abcdef0123456789abcdef"
+const apiToken = "fedcba9876543210fedcba9876543210"
 
 // callAPI returns the body of an answer, and fails the test unless its status is 200.
 func callAPI(t *testing.T, b *cloud.Balancer, method, path, body string) string {

@@ -26,6 +26,8 @@ type Cloud struct {
 	Seeds  []string
 	// APIToken turns the HTTP API on in the comets that are started while it is set.
 	APIToken string
+	// AdminToken protects the admin listeners. Set it before the first program starts.
+	AdminToken string
 	// BackendSecret is for comets that have a backend-url.
 	BackendSecret string
 }
@@ -47,6 +49,9 @@ func (c *Cloud) Env() []string {
 	env := []string{"HALLEY_CLUSTER_KEY=" + c.key, "HALLEY_OORT_SECRET=" + c.Secret}
 	if c.APIToken != "" {
 		env = append(env, "HALLEY_API_TOKEN="+c.APIToken)
+	}
+	if c.AdminToken != "" {
+		env = append(env, "HALLEY_ADMIN_TOKEN="+c.AdminToken)
 	}
 	if c.BackendSecret != "" {
 		env = append(env, "HALLEY_BACKEND_SECRET="+c.BackendSecret)

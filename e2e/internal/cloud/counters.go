@@ -44,7 +44,7 @@ func (m *Comet) Unknown() float64 { return m.Errors("402::session_unknown") }
 // there is none.
 func (m *Comet) Counter(name string, labels ...string) float64 {
 	m.cloud.tb.Helper()
-	sum, err := read(m.Admin, name, labels)
+	sum, err := m.cloud.read(m.Admin, name, labels)
 	if err != nil {
 		m.cloud.tb.Fatalf("read %s of %s: %v", name, m.Name, err)
 	}
@@ -54,15 +54,15 @@ func (m *Comet) Counter(name string, labels ...string) float64 {
 // Counter sums the samples of a metric of the balancer.
 func (b *Balancer) Counter(name string, labels ...string) float64 {
 	b.cloud.tb.Helper()
-	sum, err := read(b.Admin, name, labels)
+	sum, err := b.cloud.read(b.Admin, name, labels)
 	if err != nil {
 		b.cloud.tb.Fatalf("read %s of %s: %v", name, b.Name, err)
 	}
 	return sum
 }
 
-func read(admin, name string, labels []string) (float64, error) {
-	metrics, err := get(admin, "/metrics")
+func (c *Cloud) read(admin, name string, labels []string) (float64, error) {
+	metrics, err := c.Get(admin, "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -107,7 +107,7 @@ func (b *Balancer) Refused() float64 { return b.Counter("halley_balancer_refused
 // Refusals are the counters of refused requests as they stand in the metrics, with their reasons.
 func (b *Balancer) Refusals() (counters []string) {
 	b.cloud.tb.Helper()
-	metrics, err := get(b.Admin, "/metrics")
+	metrics, err := b.cloud.Get(b.Admin, "/metrics")
 	if err != nil {
 		b.cloud.tb.Fatalf("read the metrics of %s: %v", b.Name, err)
 	}

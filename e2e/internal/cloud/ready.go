@@ -19,7 +19,7 @@ import (
 func (m *Comet) Ready() {
 	m.cloud.tb.Helper()
 	proc.Until(m.cloud.tb, proc.Patience, m.Name+" is ready", func() error {
-		if _, err := get(m.Admin, "/readyz"); err != nil {
+		if _, err := m.cloud.Get(m.Admin, "/readyz"); err != nil {
 			return err
 		}
 		if m.hasStore {
@@ -37,7 +37,7 @@ func (m *Comet) Ready() {
 
 // counts returns an error unless a metric has at least a value.
 func (m *Comet) counts(least int, name string, labels ...string) error {
-	got, err := read(m.Admin, name, labels)
+	got, err := m.cloud.read(m.Admin, name, labels)
 	if err == nil && int(got) < least {
 		err = fmt.Errorf("%s%v is %v, want at least %d", name, labels, got, least)
 	}
@@ -50,7 +50,7 @@ func (c *Cloud) readyMembers() []*Comet {
 		if m.Gossip == "" || m.Ended() {
 			return true
 		}
-		_, err := get(m.Admin, "/readyz")
+		_, err := m.cloud.Get(m.Admin, "/readyz")
 		return err != nil
 	})
 }
@@ -67,7 +67,7 @@ func (s serverStatus) isUp() bool {
 func (b *Balancer) awaitServers(what string, holds func([]serverStatus) bool) {
 	b.cloud.tb.Helper()
 	proc.Until(b.cloud.tb, proc.Patience, b.Name+" "+what, func() error {
-		text, err := get(b.Admin, "/comets")
+		text, err := b.cloud.Get(b.Admin, "/comets")
 		if err != nil {
 			return err
 		}
@@ -117,9 +117,16 @@ func (b *Balancer) Drops(name string) {
 	})
 }
 
-// get returns the body of a successful response of an admin listener.
-func get(admin, path string) ([]byte, error) {
-	res, err := scraper.Get("http://" + admin + path)
+// Get returns the body of a successful response of an admin listener.
+func (c *Cloud) Get(admin, path string) ([]byte, error) {
+	request, err := http.NewRequest(http.MethodGet, "http://"+admin+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if c.AdminToken != "" {
+		request.Header.Set("Authorization", "Bearer "+c.AdminToken)
+	}
+	res, err := scraper.Do(request)
 	if err != nil {
 		return nil, err
 	}
