@@ -47,7 +47,7 @@ func TestHTTP(t *testing.T) {
 		{name: "empty", method: "POST", path: "/cometd", status: 400, refused: RefusedJSON},
 		{name: "no messages", method: "POST", path: "/cometd", body: `[1]`, status: 400, refused: RefusedShape},
 		{name: "a field twice", method: "POST", path: "/cometd", body: `[{"clientId":"a","clientId":"b"}]`, status: 400, refused: RefusedShape},
-		{name: "too large", method: "POST", path: "/cometd", body: big, status: 413, refused: RefusedTooLarge, holds: "too large"},
+		{name: "too large", method: "POST", path: "/cometd", body: big, status: 413, refused: RefusedTooLarge, holds: "too large: the server's max-message-size is 65536 bytes"},
 		{name: "handshake not first and not alone", method: "POST", path: "/cometd", body: `[{"channel":"/b"},{"channel":"/meta/handshake"}]`, status: 400, refused: RefusedAlone, holds: "only message"},
 		{name: "method", method: "PUT", path: "/cometd", body: handshakeBody, status: 405, refused: RefusedMethod},
 		{name: "plain GET", method: "GET", path: "/cometd", status: 400, refused: RefusedTransport},
