@@ -69,8 +69,8 @@ const (
 	Unknown = lifecycle.Unknown
 	// Healthy: it answers, and takes new sessions.
 	Healthy = lifecycle.Healthy
-	// Suspect: some requests or checks have failed. It keeps its sessions, and gets new ones only
-	// while no comet is healthy. The next checks decide whether it is healthy or down.
+	// Suspect: some requests or checks have failed. It keeps its sessions, and new ones prefer healthy
+	// comets, unless the IP address is the only key. The next checks decide whether it is healthy or down.
 	Suspect = lifecycle.Suspect
 	// Full: it works, but has reached one of its limits. It keeps its sessions, whose requests may
 	// have to wait, and gets new ones only while no other comet accepts any.

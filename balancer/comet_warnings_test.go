@@ -49,18 +49,27 @@ func TestStatusSaysOnlyWhatWasSeen(t *testing.T) {
 	})
 }
 
-func TestStatusNamesAServerThatIsOutdone(t *testing.T) {
+func TestStatusAndLogNameAServerThatIsOutdone(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
-		s := newSite(t, []role{roleApplication, roleApplication, roleApplication}, func(cfg *Config) { cfg.Outliers.MaxEjected = 1 })
+		core, logs := observer.New(zap.WarnLevel)
+		s := newSite(t, []role{roleApplication, roleApplication, roleApplication}, func(cfg *Config) {
+			cfg.Outliers.MaxEjected = 1
+			cfg.Log = zap.New(core)
+		})
 		s.servers[0].begin(faultHealth)
 		time.Sleep(10 * time.Second)
 		s.servers[1].begin(faultHealth)
-		time.Sleep(10 * time.Second)
-		for i, want := range []bool{false, true, false} { // down, spared, healthy
-			if got := s.servers[i].status().Warnings; strings.Contains(strings.Join(got, "\n"), "outdone") != want {
-				t.Errorf("server %d has the warnings %q, want it named as outdone: %v", i, got, want)
+		time.Sleep(time.Minute)
+		const warning = "it is outdone: its health checks have kept failing while those of another server went better, " +
+			"so some of its users may now go to other servers and lose their logins"
+		for i, want := range [][]string{nil, {warning}, nil} { // down, spared, healthy
+			if got := s.servers[i].status().Warnings; !slices.Equal(got, want) {
+				t.Errorf("server %d has the warnings %q, want %q", i, got, want)
 			}
+		}
+		if lines := logs.FilterMessage("comet outdone").All(); len(lines) != 1 || lines[0].ContextMap()["comet"] != s.servers[1].status().Name {
+			t.Errorf("got the log lines %v, want one about the server that is not marked down", lines)
 		}
 	})
 }

@@ -13,8 +13,9 @@ const (
 
 // These are about one server.
 const (
-	CometFound  = "comet found"
-	CometSpared = "comet spared: too many fail at once"
+	CometFound   = "comet found"
+	CometSpared  = "comet spared: too many fail at once"
+	CometOutdone = "comet outdone"
 )
 
 // These say that a server has entered a state. Each is StatePrefix and the state's name.

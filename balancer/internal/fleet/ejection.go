@@ -17,7 +17,7 @@ import (
 //  1. A refused connection marks a server down at once, which ends its sessions. So does a stranger at its address (identity.go).
 //  2. Any other failure only makes it suspect: it keeps its sessions, and new ones prefer other servers.
 //  3. A suspect server that keeps failing its checks is marked down once there is a witness (witness.go). Even if it is not, it
-//     holds nobody once it is outdone (outdone.go).
+//     loses some of its users once it is outdone (outdone.go).
 //  4. If no server that passes its checks lets users in, the best of those that are down return as a last resort.
 //  5. A server that fails new sessions while another accepts them is avoided: it is suspect whatever its checks say. So is one
 //     that gets all of them, since only then can the others be compared.

@@ -23,8 +23,6 @@ type Status struct {
 	CheckError string
 	// Spared says that it is not marked down only because no other server does better, or because of MaxEjected.
 	Spared bool
-	// IsOutdone says that it is not marked down, although another server's checks have gone better.
-	IsOutdone bool
 	// Finding says in sentences what its assessment adds to Reason, if anything.
 	Finding string
 	// FailsClients says that it keeps failing new sessions, although it is not avoided.
@@ -56,7 +54,7 @@ func (f *Fleet) Status() []Status {
 	for _, c := range f.sortedComets() {
 		all = append(all, Status{
 			Comet: c, Label: c.label, Since: c.since, Reason: c.currentCause(), Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
-			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(), IsOutdone: c.isOutdone,
+			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(),
 			Finding: c.finding(f.Snapshot()), FailsClients: f.judgeStreak(c).isCredible && !c.cond.Avoided,
 			FailsAppRequests: c.assessment().failsAppRequests && !c.FailsChecks() && !c.isMaintenancePage(),
 			Handshakes:       c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,

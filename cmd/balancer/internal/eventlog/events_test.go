@@ -88,6 +88,10 @@ func TestOneEventForEachChange(t *testing.T) {
 		"kill":            {[]string{suspect, down}, []string{downEvent}},
 		"long suspicion":  {[]string{suspect, "later", down}, []string{"a is suspect. A health check has failed.", downEvent}},
 		"a warning stays": {[]string{"warn: " + suspect, down}, []string{"a is suspect. A health check has failed.", downEvent}},
+		"outdone": {
+			[]string{"warn: comet outdone | comet=a reason=check_failed"},
+			[]string{"a is outdone by another server. A health check has failed. Some of its users may now go to other servers, and lose their logins."},
+		},
 		"recovery": {
 			[]string{down, "comet healthy | comet=a tag=old from=down reason=answers"},
 			[]string{downEvent, "a is healthy again. It passes its health checks."},
