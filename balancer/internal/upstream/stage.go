@@ -55,8 +55,8 @@ const (
 	ClientGone
 	// Drained: a held poll was interrupted at the end of its comet's drain time.
 	Drained
-	// UnknownSession: a comet that drains, to which the request was sent by address, does
-	// not know its session.
+	// UnknownSession: a comet that was only guessed from the request's address has responded in a way
+	// that shows that the session may be elsewhere.
 	UnknownSession
 	// Misdirected: the comet has not processed the request, because its session is moving or has moved.
 	Misdirected
