@@ -55,7 +55,7 @@ func (s site) harmsOf(run, other []outcome) (harms []harm) {
 		}
 	}
 	for n, own := range run {
-		for _, h := range append(s.longerWaits(own, other), furtherLosses(own, other[n])...) {
+		for _, h := range append(s.longerWaits(n, own, other), furtherLosses(own, other[n])...) {
 			h.user = n
 			h.home = own.home
 			h.visitedServers = len(isVisited)
@@ -66,11 +66,13 @@ func (s site) harmsOf(run, other []outcome) (harms []harm) {
 }
 
 // longerWaits compares a user's waits with the longest in the other run, because it is chance whose retry comes at a good moment.
-// A user whose server is well is compared only with such users.
-func (s site) longerWaits(own outcome, other []outcome) (harms []harm) {
+// A user whose server is well is compared only with such users. A new visitor has no server, and any proxy may place one at a
+// server whose fault it has not noticed yet.
+func (s site) longerWaits(user int, own outcome, other []outcome) (harms []harm) {
+	mayMeetFault := s.hits(own.home) || (s.isAlwaysNew(user) && s.keys != onlyIP)
 	var forSession, forPage time.Duration
 	for _, o := range other {
-		if s.hits(own.home) || !s.hits(o.home) {
+		if mayMeetFault || !s.hits(o.home) {
 			forSession = max(forSession, o.sessionWait.longest)
 			forPage = max(forPage, o.pageWait.longest)
 		}

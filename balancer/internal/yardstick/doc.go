@@ -5,6 +5,7 @@
 // A site (site_test.go) has a few servers, of which some suffer a fault, and a dozen users with one kind of client. A world
 // (world_test.go) is one run of a site behind one proxy. compare_test.go finds the harms that users meet behind only one of the two.
 // The balancer may cause a harm only by an exception (exceptions_test.go), which names the section of the manual that states it.
+// About a tenth of the seeded sites need one, and a ceiling limits how many each exception may excuse.
 //
 //	go test ./balancer/internal/yardstick                                     the named sites
 //	.ci/run yardstick                                                         800 seeded sites

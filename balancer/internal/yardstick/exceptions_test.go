@@ -9,6 +9,9 @@ import (
 type exception struct {
 	name    string
 	section string // of docs/reference, which states the limit
+	// ceiling is how many sites of the stage yardstick the exception may excuse, so that a regression inside it fails too. Counts vary
+	// between runs. So take the highest of five runs, and add a seventh, but at least three.
+	ceiling int
 	covers  func(s site, h harm) bool
 }
 
@@ -17,16 +20,26 @@ var exceptions = []exception{
 	{
 		name:    "marking a server down ends sessions that a plain proxy leaves alone",
 		section: "health-checks.md#when-a-server-is-marked-down",
+		ceiling: 62,
 		covers: func(s site, h harm) bool {
-			isLeft := s.hits(h.home) && s.hasWorkingServer() && s.outlastsTolerance()
 			loginWaits := s.fault.freezes && s.keys != onlyIP && s.lasts < maxPause
 			isCostOfMove := h.kind == lostSession || (h.kind == lostLogin && !loginWaits)
-			return isLeft && isCostOfMove && h.losses <= lossesOfOneMove
+			return s.isLeft(h.home) && isCostOfMove && h.losses <= lossesOfOneMove
+		},
+	},
+	{
+		name:    "a login filter keeps the page of a closed WebSocket out",
+		section: "existing-servers.md#keep-users-logged-in",
+		ceiling: 7,
+		covers: func(s site, h harm) bool {
+			neverLogsInAgain := s.repeatsRefusedConnects && s.usesWebSocket && staysOnPage(h.user)
+			return s.isLeft(h.home) && neverLogsInAgain && h.kind == sessionWait && s.endsWithFault(h)
 		},
 	},
 	{
 		name:    "a refused connection marks a server down at once",
 		section: "health-checks.md#server-states",
+		ceiling: 4,
 		covers: func(s site, h harm) bool {
 			escapesPlainChecks := s.fault.kills && s.lasts < plainFall*s.plainCheckInterval()
 			return escapesPlainChecks && s.hits(h.home) && s.endsWithFault(h) && h.losses <= lossesOfOneMove
@@ -35,6 +48,7 @@ var exceptions = []exception{
 	{
 		name:    "servers beyond max-ejected keep some users for 20 s",
 		section: "health-checks.md#servers-that-are-outdone",
+		ceiling: 5,
 		covers: func(s site, h harm) bool {
 			isSpared := s.exceedsMaxEjected() && s.hasWorkingServer() && s.fault.failsEverything() && !s.fault.kills
 			waitsForSession := h.kind == sessionWait && (s.hasLoginCookies() || !s.usesWebSocket)
@@ -45,6 +59,7 @@ var exceptions = []exception{
 	{
 		name:    "pages wait 20 s for a silent server",
 		section: "routing.md#when-a-users-server-fails",
+		ceiling: 4,
 		covers: func(s site, h harm) bool {
 			return s.fault.freezes && s.hasLoginCookies() && s.hits(h.home) && h.isWait() && s.isWithinPause(h)
 		},
@@ -52,6 +67,7 @@ var exceptions = []exception{
 	{
 		name:    "after a long outage of all servers, addresses move to the first that recovers",
 		section: "routing.md#routing-by-ip-address-alone",
+		ceiling: 5,
 		covers: func(s site, h harm) bool {
 			isLongOutage := s.allFail() && s.fault.failsEverything() && s.lasts > maxPause && s.lasts < wholeRun
 			return s.keys == onlyIP && s.servers > 1 && isLongOutage && h.isLoss() && h.losses <= lossesOfOneMove
@@ -60,6 +76,7 @@ var exceptions = []exception{
 	{
 		name:    "the maintenance page waits for a silent server, or one without visitors",
 		section: "existing-servers.md#show-a-maintenance-page",
+		ceiling: 4,
 		covers: func(s site, h harm) bool {
 			isDue := s.backup == maintenancePage && s.allFail()
 			waitsForSilentServer := s.fault.freezes && s.isWithinPause(h)
@@ -71,6 +88,7 @@ var exceptions = []exception{
 	{
 		name:    "a page's 404 is no failure",
 		section: "health-checks.md#how-servers-are-ranked",
+		ceiling: 7,
 		covers: func(s site, h harm) bool {
 			backupIsNoWitness := s.backup == maintenancePage || s.backup == backupBehindLogin
 			return s.fault == notFound && s.allFail() && backupIsNoWitness && s.client.logsIn && h.isWait() && s.endsWithFault(h)
@@ -79,6 +97,7 @@ var exceptions = []exception{
 	{
 		name:    "a check that always fails misleads the balancer",
 		section: "health-checks.md#what-the-balancer-cannot-know",
+		ceiling: 10,
 		covers: func(s site, h harm) bool {
 			// If only the health page is at fault, the checks of the Bayeux endpoint still find a server that fails everything.
 			isHidden := !s.fault.kills && (s.check == checkConnect || !s.fault.failsEverything())
@@ -110,6 +129,11 @@ const (
 	toleratedHealthFailure = 5 * time.Second
 	maxPause               = 20 * time.Second
 )
+
+// isLeft reports whether the balancer has reason to move the users of a server to another one.
+func (s site) isLeft(server int) bool {
+	return s.hits(server) && s.hasWorkingServer() && s.outlastsTolerance()
+}
 
 // outlastsTolerance reports whether the checks see the fault for long enough to leave its server.
 func (s site) outlastsTolerance() bool {

@@ -40,13 +40,20 @@ var namedSites = map[string]struct {
 		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: wholeRun},
 		[]uint64{0, 1},
 	},
+	"polls meet the login filter of an outdone server": {
+		site{
+			servers: 3, backup: plainBackup, filtersUsers: true, repeatsRefusedConnects: true,
+			keys: onlyIP, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 3, lasts: wholeRun,
+		},
+		[]uint64{0, 2},
+	},
 	"the maintenance page costs no login": {
 		site{servers: 2, backup: maintenancePage, keys: defaultKeys, check: checkHealthPage, client: browserWithLogin, fault: databaseOutage, failing: 2, lasts: 15 * time.Second, stagger: 2 * time.Second},
 		[]uint64{3, 5},
 	},
 }
 
-func TestNamedSitesFareNoWorseThanWithAPlainProxy(t *testing.T) {
+func TestNamedSitesMeetOnlyHarmsThatTheManualStates(t *testing.T) {
 	t.Parallel()
 	for name, named := range namedSites {
 		for _, seed := range named.seeds {
@@ -54,7 +61,7 @@ func TestNamedSitesFareNoWorseThanWithAPlainProxy(t *testing.T) {
 				t.Parallel()
 				c := named.site.compare(t, seed)
 				if harms := named.site.unexcused(c.worse); len(harms) > 0 {
-					t.Errorf("%v: got %v, want no harm that a plain proxy spares%s", named.site, harms, c.details)
+					t.Errorf("%v: got %v, want no harm that a plain proxy spares and no exception covers%s", named.site, harms, c.details)
 				}
 			})
 		}

@@ -15,6 +15,9 @@ var (
 	firstSeed = flag.Uint64("first", 0, "the seed of the first of them")
 )
 
+// stageSites is how many sites the stage yardstick runs, beginning with seed 0. The exceptions' ceilings apply to these.
+const stageSites = 800
+
 // repeats is in how many runs of a site a difference must show. The balancer's own jitter is not seeded, so a site near a threshold
 // may go either way in one run.
 const repeats = 3
@@ -31,13 +34,18 @@ const (
 	classBetterByLosses  = "better by losses"
 )
 
-func TestSeededSitesFareNoWorseThanWithAPlainProxy(t *testing.T) {
+func TestSeededSitesMeetOnlyStatedHarmsWithinTheirCeilings(t *testing.T) {
 	if *numSites == 0 {
 		t.Skip("the stage yardstick of .ci/run sets -sites")
 	}
 	var mu sync.Mutex
 	counts := map[string]int{}
-	t.Cleanup(func() { fmt.Print(report(counts)) })
+	t.Cleanup(func() {
+		fmt.Print(report(counts))
+		if *firstSeed == 0 && *numSites == stageSites {
+			checkCeilings(t, counts)
+		}
+	})
 	for seed := *firstSeed; seed < *firstSeed+*numSites; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -86,6 +94,14 @@ func (s site) classesOf(c comparison) []string {
 	}
 	maps.DeleteFunc(isIn, func(_ string, is bool) bool { return !is })
 	return slices.Sorted(maps.Keys(isIn))
+}
+
+func checkCeilings(t *testing.T, counts map[string]int) {
+	for _, e := range exceptions {
+		if counts[e.name] > e.ceiling {
+			t.Errorf("%d sites are worse because %s, want at most %d", counts[e.name], e.name, e.ceiling)
+		}
+	}
 }
 
 func report(counts map[string]int) string {

@@ -117,7 +117,7 @@ func (s *server) respond(w http.ResponseWriter, r *http.Request) {
 		}
 	case r.URL.Path == pagePath:
 		s.servePage(w, r)
-	case isCheck && s.world.site.backup == backupBehindLogin:
+	case s.isTurnedAway(r, isCheck):
 		w.WriteHeader(http.StatusUnauthorized)
 	case websocket.IsWebSocketUpgrade(r):
 		s.serveWebSocket(w, r)
@@ -125,6 +125,14 @@ func (s *server) respond(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(s.reply(r, body))
 	}
+}
+
+// isTurnedAway reports whether a login filter refuses a request to the Bayeux endpoint.
+func (s *server) isTurnedAway(r *http.Request, isCheck bool) bool {
+	if isCheck {
+		return s.world.site.backup == backupBehindLogin
+	}
+	return s.world.site.filtersUsers && !s.process.Load().knows(cookieOf(r, loginCookie))
 }
 
 // isBadCheck reports whether a check fails although nothing is wrong with the server. The balancer's first checks pass.

@@ -41,6 +41,13 @@ type site struct {
 	servers int // without the backup
 	backup  backup
 
+	// filtersUsers says that a login filter responds with 401 to each Bayeux request of a user whose login the server does not know.
+	// Without it, the server denies only that user's handshakes.
+	filtersUsers bool
+	// repeatsRefusedConnects says that pages only repeat a connect which that filter has refused, as CometD's client does by itself.
+	// Otherwise they log in again, as all pages do after a refused handshake.
+	repeatsRefusedConnects bool
+
 	keys  keys
 	check check
 	// checkInterval replaces the defaults of both proxies unless it is 0. The balancer then has HAProxy's fall and rise too.
@@ -76,6 +83,8 @@ func drawSite(seed uint64) site {
 		checkInterval: oneOf(r, 0, 0, 0, 0, 0, 0, 2*time.Second, 10*time.Second),
 	}
 	s.failing = oneOf(r, 1, 1+r.IntN(s.servers), s.servers)
+	s.filtersUsers = s.client.logsIn && (s.backup == backupBehindLogin || r.IntN(2) == 0)
+	s.repeatsRefusedConnects = s.filtersUsers && r.IntN(2) == 0
 
 	// These are the settings that the manual asks of such sites, or without which the fault would be none.
 	if s.backup == maintenancePage || s.fault == brokenHealthPage {
@@ -113,6 +122,8 @@ func (s site) String() string {
 		}
 	}
 	addIf(s.backup != noBackup, string(s.backup))
+	addIf(s.filtersUsers, "a filter for users")
+	addIf(s.repeatsRefusedConnects, "pages that repeat refused connects")
 	addIf(s.usesWebSocket, "WebSocket")
 	addIf(s.isBusy, "busy")
 	addIf(s.stagger > 0, "staggered")

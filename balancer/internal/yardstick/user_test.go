@@ -43,8 +43,8 @@ func newUser(w *world, number int, address string) *user {
 
 func staysOnPage(user int) bool { return user%2 == 0 }
 
-// isAlwaysNew reports whether each visit is that of a new visitor.
-func (u *user) isAlwaysNew() bool { return u.world.site.isBusy && u.number == 1 }
+// isAlwaysNew reports whether each visit of a user is that of a new visitor.
+func (s site) isAlwaysNew(user int) bool { return s.isBusy && user == 1 }
 
 func (u *user) visitTime() time.Duration {
 	switch {
@@ -61,7 +61,7 @@ func (u *user) live(arrival time.Time) outcome {
 	defer u.conn.web.CloseIdleConnections()
 	next := arrival
 	for visit := 0; sleep.For(u.world.ctx, time.Until(next)); visit++ {
-		if visit == 0 || u.isAlwaysNew() {
+		if visit == 0 || u.world.site.isAlwaysNew(u.number) {
 			u.conn.emptyJar()
 		}
 		for time.Until(next) < time.Second { // The last visit may have overrun.
@@ -152,6 +152,7 @@ func (u *user) firstConnect() bool {
 func (u *user) connect(timeout time.Duration, fields string) bool {
 	reply := u.conn.send(timeout, fmt.Sprintf(`{"id":"1","channel":"/meta/connect","clientId":%q%s}`, u.session, fields))
 	u.isConnected = reply.Successful
+	u.needsPage = reply.Error == errorDenied && !u.world.site.repeatsRefusedConnects
 	if strings.HasPrefix(reply.Error, "402") {
 		u.loseSession()
 	}
