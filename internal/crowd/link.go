@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/halleycomet/halley/internal/program/redact"
 )
 
 // Link is one connection to the server, over which requests (arrays of messages)
@@ -46,9 +48,9 @@ func ReleaseBuffer(text *[]byte) {
 const maxAnswer = 64 << 20
 
 // ErrorText is the text of an error without the client's own address, which differs
-// from client to client.
+// from client to client, and without the credentials of any URL in it.
 func ErrorText(err error) string {
-	text := err.Error()
+	text := redact.Text(err.Error())
 	at := strings.Index(text, "->")
 	if at < 0 {
 		return text

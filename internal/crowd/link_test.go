@@ -354,3 +354,13 @@ func TestReasonsAreCountedTogether(t *testing.T) {
 		}
 	}
 }
+
+// The reports count their reasons by this text.
+func TestErrorTextHidesTheTokenOfAURL(t *testing.T) {
+	t.Parallel()
+	err := RedirectError{From: "http://a/cometd?access_token=sesame", To: "https://a/cometd?access_token=sesame", Status: http.StatusPermanentRedirect}
+	const want = "http://a/cometd?access_token=xxxxx redirects to https://a/cometd?access_token=xxxxx; use that URL"
+	if got := ErrorText(err); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

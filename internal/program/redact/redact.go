@@ -22,8 +22,9 @@ var withoutScheme = regexp.MustCompile(`((?:^|[\s"=])[^\s"\\/:@=\[]+:)[^\s"\\/]+
 // portAndPath matches what only looks like a password, in http://host:8080/a@b.
 var portAndPath = regexp.MustCompile(`^[0-9]+[/?#]`)
 
-// wholeURL matches a URL from its :// to the end of the word, but not the punctuation of the sentence around it.
-var wholeURL = regexp.MustCompile(`://[^\s"'\\]*[^\s"'\\:,;.)]`)
+// fromFirstSlash matches a URL, or a path that a server's error page repeats, up to the end of its word. It leaves out the
+// punctuation of the sentence around it.
+var fromFirstSlash = regexp.MustCompile(`/[^\s"\\]*[^\s"'\\:,;.)\]>]`)
 
 // Text hides the password and the secret [Parameters] of each URL in text.
 func Text(text string) string {
@@ -31,7 +32,7 @@ func Text(text string) string {
 	if !strings.Contains(text, "=") {
 		return text
 	}
-	return wholeURL.ReplaceAllStringFunc(text, hideParameters)
+	return fromFirstSlash.ReplaceAllStringFunc(text, hideParameters)
 }
 
 // URL hides the password and the secret [Parameters] in what was given as one URL, even if it lacks the scheme or has spaces.

@@ -32,3 +32,17 @@ func FuzzParameters(f *testing.F) {
 		}
 	})
 }
+
+func TestClientIDHidesOnlyTheLongLastSegmentOfAnEventSource(t *testing.T) {
+	t.Parallel()
+	const id = "/cometd/01234567890123456789"
+	for _, c := range []struct{ target, accept, want string }{
+		{id, "text/event-stream", "/cometd/xxxxx"},
+		{id, "*/*", id},
+		{"/events", "text/event-stream", "/events"},
+	} {
+		if got := string(ClientID([]byte(c.target), []byte(c.accept))); got != c.want {
+			t.Errorf("%s, %s: %s, want %s", c.target, c.accept, got, c.want)
+		}
+	}
+}
