@@ -412,8 +412,9 @@ func TestCheckWarnsOfAPlainPortBesideClientCertificates(t *testing.T) {
 		clientCA + twoPorts:                                true,
 		clientCA + twoPorts + "redirect-https: 443\n":      false,
 		clientCA + twoPorts + "tls-client-cert: request\n": false,
-		clientCA: false,
-		twoPorts: false,
+		clientCA + twoPorts + "listen: ''\n":               false,
+		clientCA:                                           false,
+		twoPorts:                                           false,
 	} {
 		settings := filepath.Join(t.TempDir(), "halley.yaml")
 		text := fmt.Sprintf("comets: [http://127.0.0.1:1]\ntls-cert: %q\ntls-key: %q\n%s", cert, key, more)

@@ -102,7 +102,7 @@ func TestOnlyLongNumbersChangeTheirType(t *testing.T) {
 
 func TestOnlyAnEscapedDotBelongsToAKey(t *testing.T) {
 	t.Parallel()
-	claims, err := decodeClaims([]byte(`{"https://shop.example/claims":{"id":"7","a.b":{"c":"deep"}},"x.y":"flat","back\\slash":{"z":"kept"},
+	claims, err := decodeClaims([]byte(`{"https://shop.example/claims":{"id":"7","a.b":{"c":"deep"}},"x.y":"flat","a.b.c":{"d":"two"},"back\\slash":{"z":"kept"},
 		"meta":{"org":{"role":"member"},"org.role":"admin","org.id":"9","":{"":"empty"}}}`))
 	if err != nil {
 		t.Fatal(err)
@@ -111,6 +111,7 @@ func TestOnlyAnEscapedDotBelongsToAKey(t *testing.T) {
 		`https://shop\.example/claims.id`:     "7",
 		`https://shop\.example/claims.a\.b.c`: "deep",
 		`https://shop.example/claims.id`:      "",
+		`a\.b\.c.d`:                           "two",
 		`x.y`:                                 "flat",
 		`x\.y`:                                "flat",
 		`back\slash.z`:                        "kept",

@@ -1,6 +1,8 @@
 package access
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,13 +12,13 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func (g *guarded) room() *comet.Channel {
+func (g *guarded) channel(name string) *comet.Channel {
 	g.t.Helper()
-	room, err := g.server.Channel("/room")
+	channel, err := g.server.Channel(name)
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	return room
+	return channel
 }
 
 // extsOfPublish has a client publish with its token in ext. It returns what a subscriber has got, and what a listener has kept.
@@ -24,7 +26,7 @@ func extsOfPublish(t *testing.T, g *guarded) (sent, delivered, kept bayeux.RawJS
 	t.Helper()
 	good := token(t, nil)
 	listened := make(chan *comet.Message, 1)
-	g.room().AddListener(func(m *comet.Message) bool {
+	g.channel("/room").AddListener(func(m *comet.Message) bool {
 		listened <- m
 		return true
 	})
@@ -48,6 +50,10 @@ func TestSubscribersDoNotGetThePublishersToken(t *testing.T) {
 	for name, install := range map[string]func(*Policy, *comet.Server){
 		"installed": (*Policy).Install,
 		"embedded":  func(p *Policy, s *comet.Server) { s.SetPolicy(embedding{p}) },
+		"after another": func(p *Policy, s *comet.Server) {
+			s.SetPolicy(&Policy{tokenFields: []string{"other"}})
+			p.Install(s)
+		},
 		"wrapped": func(p *Policy, s *comet.Server) {
 			p.Install(s)
 			s.SetPolicy(wrapping{p})
@@ -96,11 +102,52 @@ func TestProgramMayPublishAToken(t *testing.T) {
 		if err := ann.Subscribe(t.Context(), "/room"); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.room().Publish(g.server.Session(ann.ClientID()), invitation(good)); err != nil {
+		if err := g.channel("/room").Publish(g.server.Session(ann.ClientID()), invitation(good)); err != nil {
 			t.Fatal(err)
 		}
-		if got := testenv.Receive(t, patience, "the message", ann.heard).Ext; !strings.Contains(string(got), good) {
-			t.Errorf("the subscriber got the ext %s, want the token", got)
+		local := g.server.NewLocalSession()
+		if err := errors.Join(local.Handshake(""), local.Publish("/room", invitation(good))); err != nil {
+			t.Fatal(err)
+		}
+		for _, what := range []string{"the channel's message", "the local session's message"} {
+			if got := testenv.Receive(t, patience, what, ann.heard).Ext; !strings.Contains(string(got), good) {
+				t.Errorf("%s has the ext %s, want the token", what, got)
+			}
+		}
+	})
+}
+
+func TestPolicyWithKeysFromAURLNamesItsOwnFields(t *testing.T) {
+	t.Parallel()
+	cfg := DefaultConfig()
+	cfg.JWKSFile = "https://login.example/keys"
+	cfg.Fields = []string{"jwt", "auth.jwt"}
+	p, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(p.tokenFields, cfg.Fields) {
+		t.Errorf("got the fields %q, want %q", p.tokenFields, cfg.Fields)
+	}
+}
+
+func TestServiceSeesTheToken(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		g := guard(t, func(c *Config) { c.KeyFile = file(t, "ec.pem", ecPublic) })
+		seen := make(chan bayeux.RawJSON, 1)
+		g.channel("/service/x").AddListener(func(m *comet.Message) bool {
+			seen <- m.Ext
+			return true
+		})
+		ext := `{"token":"` + token(t, nil) + `"}`
+		ann := g.visit(client.WebSocket, inExt(ext), "")
+		ann.in()
+		if _, err := ann.Batch(t.Context(), []client.Request{{Channel: "/service/x", Data: "1", Ext: bayeux.RawJSON(ext)}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := testenv.Receive(t, patience, "the call", seen); got != bayeux.RawJSON(ext) {
+			t.Errorf("the service got the ext %s, want %s", got, ext)
 		}
 	})
 }

@@ -81,3 +81,14 @@ func newApplicationWithOrigins(t *testing.T, origins []string, anonymous bool) *
 		c.Server.Origins = origins
 	})
 }
+
+func TestForeignJSONPWithoutTokenIsMissing(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithOrigins(t, nil, false)
+		a.send(http.MethodGet, "?jsonp=f&message="+url.QueryEscape(`[{"channel":"/meta/handshake"}]`), "", http.Header{})
+		if got := fmt.Sprint(a.logged.FilterMessage("handshake refused").All()); !strings.Contains(got, "missing") {
+			t.Errorf("got the log lines %s, want the reason missing", got)
+		}
+	})
+}

@@ -50,12 +50,13 @@ func withoutToken(value bayeux.RawJSON, path string) (rest bayeux.RawJSON, found
 }
 
 // isJWT reports whether text has the form of a signed JWT: three parts, of which the first names an algorithm. It does
-// not verify the token, because one that this comet refuses may be valid elsewhere.
+// not verify the token, because one that this comet refuses may be valid elsewhere. A scheme such as Bearer may precede it.
 func isJWT(text string) bool {
 	if strings.Count(text, ".") != 2 {
 		return false
 	}
 	encoded, _, _ := strings.Cut(text, ".")
+	encoded = encoded[strings.LastIndexByte(encoded, ' ')+1:]
 	header, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(encoded, "="))
 	return err == nil && bayeux.RawJSON(header).Field("alg") != ""
 }

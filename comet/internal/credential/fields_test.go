@@ -27,19 +27,24 @@ func TestWithoutTokensRemovesOnlyJWTsInTheFields(t *testing.T) {
 	t.Parallel()
 	const unchanged = "unchanged"
 	for ext, want := range map[string]string{
-		`{"token":"JWT"}`:                                  ``,
-		`{"token":"JWT\n"}`:                                ``,
-		`{"\u0074oken":"JWT","n":1e999}`:                   `{"n":1e999}`,
-		`{"authentication":{"user":"ann","token":"JWT"}}`:  `{"authentication":{"user":"ann"}}`,
-		`{"token":"JWT","authentication":{"token":"JWT"}}`: `{"authentication":{}}`,
-		`{"a":{"b":{"c":"JWT","d":1}}}`:                    `{"a":{"b":{"d":1}}}`,
-		`{"token":"page-2"}`:                               unchanged,
-		`{"token":"www.shop.example"}`:                     unchanged,
-		`{"token":"e30.e30.e30"}`:                          unchanged,
-		`{"token":"JWT.more"}`:                             unchanged,
-		`{"token":7,"authentication":"JWT"}`:               unchanged,
-		`{"token":{"jwt":"JWT"},"x":{"token":"JWT"}}`:      unchanged,
-		`{"signature":"JWT","authentication.token":"JWT"}`: unchanged,
+		`{"token":"JWT"}`:                                          ``,
+		`{"token":"Bearer JWT"}`:                                   ``,
+		`{"token":"JWT\n"}`:                                        ``,
+		`{"\u0074oken":"JWT","n":1e999}`:                           `{"n":1e999}`,
+		`{"authentication":{"user":"ann","token":"JWT"}}`:          `{"authentication":{"user":"ann"}}`,
+		`{"token":"JWT","authentication":{"token":"JWT"}}`:         `{"authentication":{}}`,
+		`{"a":{"b":{"c":"JWT","d":1}}}`:                            `{"a":{"b":{"d":1}}}`,
+		`{"token":"eyJhbGciOiJub25lIn0=.e30.x"}`:                   ``,
+		`{"token":"eyJhbGciOiJIUzI1NiIsImtpZCI6Ij8_Pz8ifQ.e30.x"}`: ``,
+		`{"token":"eyJhbGciOiJub25lIn0.e30"}`:                      unchanged,
+		`{"token":"eyJhbGciOiJIUzI1NiJ9!.e30.x"}`:                  unchanged,
+		`{"token":"page-2"}`:                                       unchanged,
+		`{"token":"www.shop.example"}`:                             unchanged,
+		`{"token":"e30.e30.e30"}`:                                  unchanged,
+		`{"token":"JWT.more"}`:                                     unchanged,
+		`{"token":7,"authentication":"JWT"}`:                       unchanged,
+		`{"token":{"jwt":"JWT"},"x":{"token":"JWT"}}`:              unchanged,
+		`{"signature":"JWT","authentication.token":"JWT"}`:         unchanged,
 	} {
 		m, err := publishWith(ext)
 		if err != nil {

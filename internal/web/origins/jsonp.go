@@ -30,9 +30,9 @@ func (p Policy) AllowsJSONP(h *fasthttp.RequestHeader) bool {
 
 // AllowsJSONPCredentials says whether a request of callback-polling may act for the user whose credentials a proxy has
 // added. Its Referer must be of a listed origin or of the endpoint's own host, also if the list is empty. With * or null,
-// every request may: all pages can then do the same over the other transports, and the site's own pages are not listed.
+// this adds nothing to [Policy.AllowsJSONP]: all pages can then do the same over the other transports.
 func (p Policy) AllowsJSONPCredentials(h *fasthttp.RequestHeader) bool {
-	return p.any || p.null || p.allowsReferer(h.Referer(), string(h.Host()))
+	return p.allowsReferer(h.Referer(), string(h.Host()))
 }
 
 // allowsReferer says whether a Referer is of a listed origin or of the endpoint's own host.
