@@ -68,8 +68,12 @@ func TestStatusAndLogNameAServerThatIsOutdone(t *testing.T) {
 				t.Errorf("server %d has the warnings %q, want %q", i, got, want)
 			}
 		}
-		if lines := logs.FilterMessage("comet outdone").All(); len(lines) != 1 || lines[0].ContextMap()["comet"] != s.servers[1].status().Name {
-			t.Errorf("got the log lines %v, want one about the server that is not marked down", lines)
+		lines := logs.FilterMessage("comet outdone").All()
+		if len(lines) != 1 {
+			t.Fatalf("got the log lines %v, want one", lines)
+		}
+		if got := lines[0].ContextMap(); got["name"] != s.servers[1].name || got["reason"] != "checks_failed" {
+			t.Errorf("got the fields %v, want the server that is not marked down, and the reason checks_failed", got)
 		}
 	})
 }
@@ -193,6 +197,18 @@ func TestPathAsAServletMapping(t *testing.T) {
 		}
 		if _, restart, err := b.Reload(cfg); err != nil || restart != nil {
 			t.Errorf("%v, %v", restart, err)
+		}
+	})
+}
+
+func TestStatusNamesAServerThatIsSpared(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication}, nil)
+		s.servers[0].begin(faultHealth)
+		time.Sleep(time.Minute)
+		if got := s.servers[0].status().Warnings; len(got) != 1 || !strings.Contains(got[0], "not marked down") {
+			t.Errorf("got the warnings %q, want one that it is not marked down", got)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 func (rq *request) mayBelongElsewhere(guessed *fleet.Comet) bool {
 	response := &rq.ctx.Response
 	status := response.StatusCode()
-	// NTLM and Negotiate need one server connection for all their steps.
+	// On a connection that has sent NTLM or Negotiate credentials, a 401 may be a challenge, which only its own server can follow up.
 	isLoginStep := status == fasthttp.StatusUnauthorized && rq.auth != nil
 	// A login filter responds before the server looks for the session, so it also turns away the users of other servers.
 	isTurnedAway := status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden || fasthttp.StatusCodeIsRedirect(status)

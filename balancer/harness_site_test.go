@@ -38,6 +38,8 @@ const (
 	faultKilled      fault = "killed"
 	faultSilent      fault = "silent"
 	faultBadGateway  fault = "502" // the application has died behind its web server
+	faultBadRequest  fault = "400"
+	faultChallenge   fault = "401"
 	faultUndeployed  fault = "404"
 	faultHealth      fault = "health"
 	faultSlowHealth  fault = "slow health"
@@ -164,6 +166,10 @@ func (s *siteServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(wanted)
 	case s.has(faultBadGateway):
 		w.WriteHeader(http.StatusBadGateway)
+	case s.has(faultBadRequest):
+		w.WriteHeader(http.StatusBadRequest)
+	case s.has(faultChallenge):
+		w.WriteHeader(http.StatusUnauthorized)
 	case s.has(faultUndeployed):
 		w.WriteHeader(http.StatusNotFound)
 	case s.role == roleSorry && r.Method != http.MethodGet:

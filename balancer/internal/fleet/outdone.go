@@ -9,7 +9,8 @@ import (
 // A suspect server holds its users, because leaving it can cost their sessions and logins. That must have an end even if the server is
 // never marked down, because of Settings.MaxEjected or because the only other server is a backup that no user has tried.
 //
-// So a server that is outdone keeps its WebSockets and polls, and its logged-in users while their pages work. These go by rank:
+// So a server that is outdone keeps its WebSockets, its polls until it fails one that is routed by IP, and the users whom the affinity
+// cookie binds to it while their pages work. These go by rank:
 //
 //   - its addresses, if the address is the only key (holdsAddresses), also for a handshake on one of its WebSockets ([Fleet.Shuns]);
 //   - the upgrades and Faye's handshakes that only the browser cookie leads to it (mayBeginSessionOn);
@@ -37,7 +38,7 @@ func (f *Fleet) findOutdone() (found []*Comet) {
 func (f *Fleet) logOutdone(found []*Comet) {
 	for _, c := range found {
 		if c.isOutdone {
-			f.cfg.Log.Warn(logmsg.CometOutdone, zap.String("comet", c.Name), zap.String("addr", c.Addr),
+			f.cfg.Log.Warn(logmsg.CometOutdone, zap.String("comet", c.Name), c.labelField(), zap.String("addr", c.Addr),
 				zap.String("reason", string(c.evidence.why)), zap.Error(c.evidence.err))
 		}
 	}

@@ -44,7 +44,7 @@ func (c *change) sentences(names serverNames) (summary string, details []string)
 	case logmsg.DrainResumed:
 		return "The drain of " + server + " has resumed.", nil
 	case logmsg.CometSpared:
-		return server + " is failing, but is not marked down.", []string{c.Why, "Either no other server is known to do its work better, or max-ejected is reached."}
+		return server + " is failing, but is not marked down.", []string{c.Why, "Either no other server has shown that it can take all its users, or max-ejected is reached."}
 	case logmsg.CometOutdone:
 		return server + " is outdone by another server.", []string{c.Why, "Some of its users may now go to other servers, and lose their logins."}
 	case logmsg.Rebalancing, logmsg.Rebalanced, logmsg.StillUneven:
