@@ -55,6 +55,7 @@ func TestFaultsOverTLS(t *testing.T) {
 				"--comet-ca", authority.File, "--stop-time", "2s", "--handover-socket", filepath.Join(t.TempDir(), "s"),
 			}
 			front := c.Balancer("balancer", flags...)
+			front.EndProbeSession()
 			url := "https://" + secure + cloud.Path
 			all := everybody(t, hosts, url)
 			hear(t, all, "at the beginning", 1)

@@ -20,6 +20,7 @@ var NoChecks = []string{"--check-interval", "10m"}
 type Balancer struct {
 	*proc.Process
 	cloud  *Cloud
+	probe  *wire.Client // It has the session that LetsIn has left behind.
 	Listen string
 	Admin  string
 	Gossip string
@@ -113,6 +114,16 @@ func (b *Balancer) LetsIn() {
 		return nil
 	})
 	w.Close()
+	b.probe = w
+}
+
+// EndProbeSession ends the session that [Balancer.LetsIn] has begun. A drain would otherwise wait until that session expires.
+func (b *Balancer) EndProbeSession() {
+	b.cloud.tb.Helper()
+	defer b.probe.Close()
+	if reply, err := b.probe.Disconnect(); err != nil || !reply.Successful {
+		b.cloud.tb.Fatalf("disconnect through %s: got %q and %v, want success", b.Name, reply.Error, err)
+	}
 }
 
 // Covers waits until handshakes through the balancer have reached every one of
