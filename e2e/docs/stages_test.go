@@ -105,15 +105,22 @@ func TestSkippedTestsRunOnceBeforeALanding(t *testing.T) {
 	}
 }
 
-// The test of the seeded sites skips itself without the flag -sites, so its stage would still pass if it lost that flag.
+// The test of the seeded sites skips itself without the flag -sites, so its stage would still pass if it lost that flag. It
+// also checks its ceilings only for one range of seeds, so the stage must run exactly that range.
 func TestSeededSitesRunBeforeARelease(t *testing.T) {
 	stages := strings.Fields(submatch(t, ".ci/run", `(?ms)^before_release=\(([^)]+)\)`))
 	if !slices.Contains(stages, "yardstick") {
 		t.Errorf("got the stages %v, want yardstick among them", stages)
 	}
 	test := submatch(t, "balancer/internal/yardstick/seeded_test.go", `(?m)^func (Test\w+)`)
+	sites := submatch(t, "balancer/internal/yardstick/seeded_test.go", `(?m)^const stageSites = (\d+)`)
 	calls := recordStages(t, "yardstick")
-	if len(calls) != 1 || !calls[0].selects(test) || !strings.Contains(strings.Join(calls[0].args, " "), "-sites 800") {
-		t.Errorf("got the calls %v, want one that runs %s with -sites 800", calls, test)
+	if len(calls) != 1 {
+		t.Fatalf("got the calls %v, want one", calls)
+	}
+	args := strings.Join(calls[0].args, " ") + " "
+	runsRangeOfCeilings := strings.Contains(args, "-sites "+sites+" ") && !strings.Contains(args, "-first")
+	if !calls[0].selects(test) || !runsRangeOfCeilings {
+		t.Errorf("got the call %v, want one that runs %s with -sites %s, and without -first", calls[0], test, sites)
 	}
 }
