@@ -40,7 +40,7 @@ func isComment(line string) bool { return strings.HasPrefix(line, "#") }
 func write(t *testing.T, list string, lines []string) {
 	t.Helper()
 	lines = slices.Compact(slices.Sorted(slices.Values(lines)))
-	text := versionPrefix + lastRelease().version + "\n" + strings.Join(lines, "\n") + "\n"
+	text := versionPrefix + lastRelease().Version + "\n" + strings.Join(lines, "\n") + "\n"
 	must(t, os.WriteFile(testdata(list), []byte(text), 0o644))
 }
 

@@ -1,10 +1,10 @@
 //go:build e2e
 
-// Package released checks the promise of docs/reference/upgrade.md: what a release offered to programs, scripts and
-// dashboards still works, and what it wrote to disk can still be read.
+// Package released checks the promise of docs/reference/upgrade.md. What the last release offered to programs, scripts
+// and dashboards still works, unless the changelog gives the upgrade step. What any release stored can still be read.
 //
 // With the tag e2e, the tests compare this tree with the lists and fixtures in testdata/released, and need only Go.
-// With the tag full as well, they build each release from the git history and run it beside this tree's programs.
+// With the tag full as well, they build the last release from the git history and run it in one cluster with this tree.
 // testdata/released/README.md describes the files, and how -update regenerates them after a release.
 package released
 
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 )
 
 var update = flag.Bool("update", false, "regenerate the lists from the last release in releases.txt, and record missing fixtures")
@@ -25,8 +26,8 @@ var (
 	root string
 	// source is the tree that the lists are compared with: this one, or with -update that of the last release.
 	source string
-	// releases are the lines of releases.txt, the oldest first.
-	releases []release
+	// recorded are the lines of releases.txt, the oldest first.
+	recorded []releases.Release
 )
 
 func TestMain(m *testing.M) {
@@ -41,12 +42,12 @@ func setUp() (err error) {
 	if root, err = proc.Root(); err != nil {
 		return err
 	}
-	if releases, err = readReleases(); err != nil {
+	if recorded, err = releases.Read(); err != nil {
 		return err
 	}
 	source = root
 	if *update {
-		source, proc.Prebuilt, err = lastRelease().checkOut()
+		source, proc.Prebuilt, err = lastRelease().CheckOut()
 	}
 	return err
 }

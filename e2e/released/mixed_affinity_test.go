@@ -15,11 +15,9 @@ import (
 // names the server by its URL, whose port differs in each run, so it cannot be a fixture.
 func TestAffinityCookieAcrossVersions(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, firstWithAffinityCookie, func(t *testing.T, r release) {
-		old := r.programs(t)
-		testAffinityCookie(t, old, current(t))
-		testAffinityCookie(t, current(t), old)
-	})
+	old := lastRelease().programs(t)
+	testAffinityCookie(t, old, current(t))
+	testAffinityCookie(t, current(t), old)
 }
 
 func testAffinityCookie(t *testing.T, issuer, reader programs) {

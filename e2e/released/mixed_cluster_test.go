@@ -22,11 +22,9 @@ var patientSessions = []string{"--max-interval", "10m"}
 // During a rolling upgrade or a rollback, comets and balancers of two versions are one cluster.
 func TestMixedCluster(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, firstRelease, func(t *testing.T, r release) {
-		old := r.programs(t)
-		t.Run("upgrade", func(t *testing.T) { testMixedCluster(t, old, current(t)) })
-		t.Run("rollback", func(t *testing.T) { testMixedCluster(t, current(t), old) })
-	})
+	old := lastRelease().programs(t)
+	t.Run("upgrade", func(t *testing.T) { testMixedCluster(t, old, current(t)) })
+	t.Run("rollback", func(t *testing.T) { testMixedCluster(t, current(t), old) })
 }
 
 // testMixedCluster starts a comet and a balancer of each version, in the given order. Each balancer carries a session

@@ -18,19 +18,17 @@ import (
 // Comets of two versions link on loopback without any key. Nobody can do the same through a balancer of either version.
 func TestMixedClusterWithoutKeys(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, "0.6.0", func(t *testing.T, r release) {
-		c := cloud.New(t)
-		old := launchWithEnv(t, nil, r.programs(t), "comet", "serve", append(gossip(t, c, "old"), patientSessions...)...)
-		comet := launchWithEnv(t, nil, current(t), "comet", "serve", append(gossip(t, c, "new"), patientSessions...)...)
-		awaitLinks(t, map[string]*wire.Client{"old": subscribe(t, old, old, chatChannel), "new": subscribe(t, comet, comet, chatChannel)})
+	c := cloud.New(t)
+	old := launchWithEnv(t, nil, lastRelease().programs(t), "comet", "serve", append(gossip(t, c, "old"), patientSessions...)...)
+	comet := launchWithEnv(t, nil, current(t), "comet", "serve", append(gossip(t, c, "new"), patientSessions...)...)
+	awaitLinks(t, map[string]*wire.Client{"old": subscribe(t, old, old, chatChannel), "new": subscribe(t, comet, comet, chatChannel)})
 
-		origin := "http://" + comet.listen
-		bare := launch(t, c, current(t), "balancer", "serve", slices.Concat([]string{"--comets", origin, "--forward-headers="}, patientChecks)...)
-		bare.awaitHealthy(t, 1)
-		checkBuiltInSecret(t, comet, bare, false)
-		checkBuiltInSecret(t, comet, launchInFrontOf(t, r.programs(t), origin), false)
-		checkBuiltInSecret(t, comet, comet, true)
-	})
+	origin := "http://" + comet.listen
+	bare := launch(t, c, current(t), "balancer", "serve", slices.Concat([]string{"--comets", origin, "--forward-headers="}, patientChecks)...)
+	bare.awaitHealthy(t, 1)
+	checkBuiltInSecret(t, comet, bare, false)
+	checkBuiltInSecret(t, comet, launchInFrontOf(t, lastRelease().programs(t), origin), false)
+	checkBuiltInSecret(t, comet, comet, true)
 }
 
 // checkBuiltInSecret asks a comet for a link through front, over both transports.

@@ -18,20 +18,16 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-const firstWithMoves = "0.6.0"
-
 // During a rolling upgrade or a rollback, sessions move between comets of two versions, behind a balancer of either.
 func TestSessionsMoveBetweenVersions(t *testing.T) {
 	proc.NeedMachine(t)
-	forEachRelease(t, firstWithMoves, func(t *testing.T, r release) {
-		old := r.programs(t)
-		for name, balancer := range map[string]programs{"old balancer": old, "new balancer": current(t)} {
-			for _, how := range []string{"stop", "drain"} {
-				t.Run("upgrade,"+name+","+how, func(t *testing.T) { testMoveBetween(t, old, current(t), balancer, how) })
-				t.Run("rollback,"+name+","+how, func(t *testing.T) { testMoveBetween(t, current(t), old, balancer, how) })
-			}
+	old := lastRelease().programs(t)
+	for name, balancer := range map[string]programs{"old balancer": old, "new balancer": current(t)} {
+		for _, how := range []string{"stop", "drain"} {
+			t.Run("upgrade,"+name+","+how, func(t *testing.T) { testMoveBetween(t, old, current(t), balancer, how) })
+			t.Run("rollback,"+name+","+how, func(t *testing.T) { testMoveBetween(t, current(t), old, balancer, how) })
 		}
-	})
+	}
 }
 
 // testMoveBetween has a polling client and a WebSocket client leave their comet, while numbers are published at the other.

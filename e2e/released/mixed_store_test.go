@@ -13,11 +13,9 @@ import (
 // Comets of both versions share a store of either version.
 func TestStoreSharedAcrossVersions(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, firstWithStore, func(t *testing.T, r release) {
-		old := r.programs(t)
-		t.Run("released store", func(t *testing.T) { testSharedStore(t, old, old) })
-		t.Run("current store", func(t *testing.T) { testSharedStore(t, old, current(t)) })
-	})
+	old := lastRelease().programs(t)
+	t.Run("released store", func(t *testing.T) { testSharedStore(t, old, old) })
+	t.Run("current store", func(t *testing.T) { testSharedStore(t, old, current(t)) })
 }
 
 // testSharedStore publishes at each comet and repeats the request at the other, as a backend does whose comet is

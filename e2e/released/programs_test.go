@@ -53,17 +53,10 @@ func launch(t *testing.T, c *cloud.Cloud, p programs, program, command string, f
 func launchWithEnv(t *testing.T, env []string, p programs, program, command string, flags ...string) *server {
 	t.Helper()
 	s := &server{listen: testenv.Addr(t), admin: testenv.Addr(t)}
-	args := slices.Concat([]string{command, "--listen", s.listen}, flags)
-	// The store of 0.3.0 has no admin listener. Comets wait for their store, so the test need not.
-	hasAdmin := command != "store" || p.version != "0.3.0"
-	if hasAdmin {
-		args = append(args, "--admin", s.admin)
-	}
+	args := slices.Concat([]string{command, "--listen", s.listen, "--admin", s.admin}, flags)
 	name := strings.Join([]string{p.version, program, command}, " ")
 	s.Process = proc.Start(t, proc.Spec{Name: name, Path: p.path(program), Args: args, Env: env})
-	if hasAdmin {
-		s.awaitReady(t)
-	}
+	s.awaitReady(t)
 	return s
 }
 

@@ -3,60 +3,47 @@
 package released
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/e2e/internal/releases"
 )
 
 // release is a line of releases.txt.
-type release struct{ version, commit string }
+type release struct{ releases.Release }
 
 const firstRelease = "0.1.0"
 
-// These releases introduced something that earlier ones cannot be tested for.
+// These releases were the first to store something of a kind.
 const (
-	firstWithTicketKeys     = "0.2.0"
-	firstWithStore          = "0.3.0"
-	firstWithRestore        = "0.4.0"
-	firstWithAffinityCookie = "0.4.0"
-	firstWithGeneratedKeys  = "0.4.0"
+	firstWithTicketKeys    = "0.2.0"
+	firstWithStore         = "0.3.0"
+	firstWithRestore       = "0.4.0"
+	firstWithGeneratedKeys = "0.4.0"
 )
 
-var releaseLine = regexp.MustCompile(`^(\d+\.\d+\.\d+) ([0-9a-f]{40})$`)
+func lastRelease() release { return release{recorded[len(recorded)-1]} }
 
-func readReleases() ([]release, error) {
-	text, err := os.ReadFile(testdata("releases.txt"))
-	if err != nil {
-		return nil, err
-	}
-	var all []release
-	for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
-		m := releaseLine.FindStringSubmatch(line)
-		if m == nil {
-			return nil, fmt.Errorf("releases.txt: got %q, want a version and the 40 digits of its commit", line)
-		}
-		all = append(all, release{version: m[1], commit: m[2]})
-	}
-	return all, nil
+// programs returns the release's programs. It skips the test if they cannot be built for lack of the history.
+func (r release) programs(t *testing.T) programs {
+	t.Helper()
+	_, bin := r.MustCheckOut(t)
+	return programs{version: r.Version, path: func(name string) string { return filepath.Join(bin, name) }}
 }
 
-func lastRelease() release { return releases[len(releases)-1] }
-
-// forEachRelease runs a parallel subtest for the given release and for each later one.
+// forEachRelease runs a parallel subtest for the given release and for each later one in releases.txt.
 func forEachRelease(t *testing.T, first string, test func(*testing.T, release)) {
 	t.Helper()
-	from := slices.IndexFunc(releases, func(r release) bool { return r.version == first })
+	from := slices.IndexFunc(recorded, func(r releases.Release) bool { return r.Version == first })
 	if from < 0 {
 		t.Fatalf("releases.txt has no release %s", first)
 	}
-	for _, r := range releases[from:] {
-		t.Run(r.version, func(t *testing.T) {
+	for _, r := range recorded[from:] {
+		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
-			test(t, r)
+			test(t, release{r})
 		})
 	}
 }
@@ -65,7 +52,7 @@ func forEachRelease(t *testing.T, first string, test func(*testing.T, release)) 
 // record create it. An existing fixture is never recorded again.
 func (r release) fixture(t *testing.T, name string, record func(path string)) string {
 	t.Helper()
-	path := testdata(r.version, name)
+	path := r.Fixture(name)
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
@@ -77,45 +64,29 @@ func (r release) fixture(t *testing.T, name string, record func(path string)) st
 	return path
 }
 
-var changelogHeading = regexp.MustCompile(`(?m)^## (\S+)`)
-
-// changelogVersions returns the headings of a tree's changelog, the newest first.
-func changelogVersions(tree string) ([]string, error) {
-	text, err := os.ReadFile(filepath.Join(tree, "CHANGELOG.md"))
-	if err != nil {
-		return nil, err
-	}
-	var versions []string
-	for _, m := range changelogHeading.FindAllStringSubmatch(string(text), -1) {
-		versions = append(versions, m[1])
-	}
-	if len(versions) == 0 {
-		return nil, fmt.Errorf("the changelog in %s has no version", tree)
-	}
-	return versions, nil
-}
-
-// The changelog's first heading is the version in development, and all others have been released. So this test fails
-// as soon as a new heading is added, until the lists have been regenerated.
-func TestListsAreOfTheLastRelease(t *testing.T) {
-	if *update {
-		t.Skip("the lists are being written")
-	}
+// The changelog's first heading is the version in development, and its second is the last release. So this test fails
+// as soon as a new heading is added, until that release has been recorded.
+func TestLastReleaseIsRecorded(t *testing.T) {
 	t.Parallel()
-	const fix = "follow the steps after a release in testdata/released/README.md"
-	versions, err := changelogVersions(root)
-	must(t, err)
-	want := versions[1:]
-	var got []string
-	for _, r := range slices.Backward(releases) {
-		got = append(got, r.version)
+	// The tests of the browser client load this copy, so that they do not need the git history.
+	lastRelease().fixture(t, "halley.js", func(path string) {
+		script, err := os.ReadFile(filepath.Join(source, "comet", "js", "halley.js"))
+		must(t, err)
+		must(t, os.WriteFile(path, script, 0o644))
+	})
+	if *update {
+		return
 	}
-	if !slices.Equal(got, want) {
-		t.Fatalf("releases.txt is stale: got %q, want %q as in CHANGELOG.md; %s", got, want, fix)
+	const fix = "follow the steps after a release in testdata/released/README.md"
+	versions, err := releases.ChangelogVersions(root)
+	must(t, err)
+	want := lastRelease().Version
+	if slices.Index(versions, want) != 1 {
+		t.Fatalf("releases.txt is stale: got %s in its last line, want the second of %q as in CHANGELOG.md; %s", want, versions, fix)
 	}
 	for _, list := range lists {
-		if got, want := readLines(t, list)[0], versionPrefix+want[0]; got != want {
-			t.Errorf("%s is stale: got the first line %q, want %q; %s", list, got, want, fix)
+		if got := readLines(t, list)[0]; got != versionPrefix+want {
+			t.Errorf("%s is stale: got the first line %q, want %q; %s", list, got, versionPrefix+want, fix)
 		}
 	}
 }

@@ -2,6 +2,6 @@ apiVersion: v2
 name: halley
 description: A cloud of Bayeux servers behind sticky load balancers
 type: application
-version: 0.9.3
-appVersion: 0.9.3
+version: 0.10.0
+appVersion: 0.10.0
 kubeVersion: ">=1.26.0-0"
