@@ -222,7 +222,7 @@ func TestBrowsersSpreadAndStay(t *testing.T) {
 			login := first.get("/?Set-Cookie=sid=1", acceptHTML)
 			users[login.body]++
 			programs[first.get("/").body]++
-			for _, name := range []string{"HALLEY_SERVER", "BAYEUX_BROWSER"} { // earlier releases know only the second
+			for _, name := range []string{"HALLEY_SERVER", "BAYEUX_BROWSER"} {
 				cookies := "Cookie: sid=1; " + name + "=" + cookieIn(login.header, name)
 				if page, session := second.get("/", cookies).body, second.post(handshakeBody, cookies).body; page != login.body || session != login.body {
 					t.Fatalf("by %s: logged in at %s, page at %s, handshake at %s", name, login.body, page, session)

@@ -73,8 +73,7 @@ const (
 	CutOff
 	// Returning: it has stepped back, but has the links that it needs, and serves again if that lasts.
 	Returning
-	// Starting: it serves no clients yet, because the other comets are still subscribing there. Comets up to 0.6 do not know
-	// this value, and so never step back for such a comet.
+	// Starting: it serves no clients yet, because the other comets are still subscribing there.
 	Starting
 )
 

@@ -150,7 +150,7 @@ func (d *durable) readPageAfter(ctx context.Context, name string, after uint64, 
 	return d.historyOf(page, span), nil
 }
 
-// broadcastOf returns a record's message as subscribers get it. Comets of earlier releases store more than that.
+// broadcastOf returns a record's message as subscribers get it. Old records in a store have further fields.
 func broadcastOf(r *store.Record) []byte {
 	m := bayeux.Message{Raw: bayeux.RawJSON(r.Message)}
 	return m.AppendBroadcast(make([]byte, 0, len(r.Message)))

@@ -55,7 +55,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # compatibility is tested against earlier releases
+          fetch-depth: 0 # compatibility is tested against the last release
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:

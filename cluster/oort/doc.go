@@ -114,8 +114,8 @@
 // A comet also steps back when it has not reached the store of durable channels for that long, while a linked comet that
 // serves has. So it does not during an election among the store's nodes, or when nobody reaches the store.
 //
-// Nobody steps back for a comet that is about to step back itself, or that gossips no standing, as those of CometD and
-// of earlier releases do not. Without gossip, no comet steps back. [Cloud.Isolated] tells of one that is linked with
+// Nobody steps back for a comet that is about to step back itself, or that gossips no standing, as one that has just
+// joined. Without gossip, no comet steps back. [Cloud.Isolated] tells of one that is linked with
 // none of [Config.Static].
 //
 // # Guarantees
@@ -125,8 +125,7 @@
 //     and the messages in transit fit into that session's queue. The same holds if the peer is a CometD comet: it resends
 //     whole batches, and the link skips as many messages as it has of them. (So the application there must not take
 //     messages out of the link's queue.) A message that the link cannot read is given up with the rest of its batch, which
-//     is logged; only then can some come twice. If the peer has the ack extension off, or runs Halley 0.1.0, the messages
-//     in transit are lost.
+//     is logged; only then can some come twice. If the peer has the ack extension off, the messages in transit are lost.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake and PeerGone neither block nor call the [Comet]. PeerMessage and PeerSubscribed call

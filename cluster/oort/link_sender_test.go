@@ -18,7 +18,7 @@ func (r *senderRecorder) DeliverFrom(sender string, _ *bayeux.Message) {
 	r.senders = append(r.senders, sender)
 }
 
-// CometD and earlier releases pass on whatever a publisher has written into ext.
+// CometD passes on whatever a publisher has written into ext.
 func TestSenderIsBelievedOnlyFromAPeerThatVerifiesSenders(t *testing.T) {
 	t.Parallel()
 	const (
@@ -32,7 +32,7 @@ func TestSenderIsBelievedOnlyFromAPeerThatVerifiesSenders(t *testing.T) {
 	}{
 		"a peer that verifies":    {[]string{verifies}, "ann"},
 		"CometD":                  {[]string{""}, ""},
-		"an earlier release":      {[]string{silent}, ""},
+		"a silent peer":           {[]string{silent}, ""},
 		"a peer that was updated": {[]string{silent, verifies}, "ann"},
 		"a peer that went back":   {[]string{verifies, silent}, ""},
 	} {

@@ -152,7 +152,7 @@ func TestParseSecrets(t *testing.T) {
 	}
 }
 
-// The other comet takes its text as one secret, as CometD and earlier releases do.
+// The other comet takes its text as one secret, as CometD does.
 func TestAnySecretOfTheListLinks(t *testing.T) {
 	t.Parallel()
 	for _, theirs := range []string{"new", "old", "new,old"} {

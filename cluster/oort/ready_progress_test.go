@@ -7,7 +7,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The peer subscribes at its own pace, and says nothing of how many channels it has, like CometD and Halley 0.6.0.
+// The peer subscribes at its own pace, and says nothing of how many channels it has, like CometD.
 func TestReadyFollowsThePeersProgress(t *testing.T) {
 	const pace = 500 * time.Millisecond
 	for name, tt := range map[string]struct {

@@ -39,7 +39,7 @@ func TestDecide(t *testing.T) {
 		{"a higher name", serving, equal, time.Hour, serving},
 		{"frozen", serving, func(n *cluster.Node) { n.State = cluster.Failed }, time.Hour, serving},
 		{"shutting down", serving, func(n *cluster.Node) { n.State = cluster.Leaving }, time.Hour, serving},
-		{"an earlier release", serving, is(0), time.Hour, serving},
+		{"no standing yet", serving, is(0), time.Hour, serving},
 		{"a standing of a later release", serving, is(99), time.Hour, serving},
 		{"about to step back", serving, is(yielding), time.Hour, serving},
 		{"stepped back", serving, is(cutOff), time.Hour, serving},

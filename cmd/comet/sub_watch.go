@@ -19,9 +19,8 @@ import (
 const watchExt = `{"` + endpoint.ExtWatch + `":true,"` + bayeux.ExtSession + `":{}}`
 
 var (
-	errWatchUnsupported = errors.New("--api: this server is not a comet of version 0.5.0 or later; give the URL of one")
-	errWatchDenied      = errors.New("--api: the server does not accept the API token; HALLEY_API_TOKEN must be the same as on the comets, " +
-		"which need version 0.5.0 or later")
+	errWatchUnsupported = errors.New("--api: this server is not a comet; give the URL of one")
+	errWatchDenied      = errors.New("--api: the server does not accept the API token; HALLEY_API_TOKEN must be the same as on the comets")
 )
 
 // useAPIToken makes the tool send the API token instead of a user's token.

@@ -70,7 +70,7 @@ func TestLoginHolds(t *testing.T) {
 	}
 }
 
-// Earlier releases sent pages by the browser cookie, or else by address.
+// Without an affinity cookie, pages follow the browser cookie, or else the address.
 func TestLoginWithoutAffinity(t *testing.T) {
 	cs := listedOnly(4)
 	for i := range 50 {

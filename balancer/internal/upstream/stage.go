@@ -81,7 +81,7 @@ var stageNames = [NumStages]string{
 	Answering:      "answering",
 	Timeout:        "timeout",
 	Down:           "down",
-	PollEnded:      "released", // This label and that of Drained keep their names from earlier versions.
+	PollEnded:      "released",
 	StillHeld:      "kept",
 	ClientBroke:    "client",
 	ClientGone:     "gone",

@@ -139,7 +139,7 @@ func (c Config) serverOptions() (*server.Options, error) {
 			opts.ServerName = storetls.ServerPrefix + name
 			opts.Cluster = server.ClusterOpts{
 				Name: "halley", Host: opts.Host, Port: port, Advertise: addr, NoAdvertise: true, TLSConfig: opts.TLSConfig.Clone(),
-				// Comets of earlier releases read from any node, also from a silent one until its route is given up.
+				// A request to a silent node waits in vain until the route to that node is given up.
 				PingInterval: time.Second, MaxPingsOut: 4,
 			}
 		}

@@ -24,7 +24,7 @@ var (
 
 // MarkRestored makes a log that was restored from a backup safe for clients. Call it before any comet uses the log. Its
 // records keep their positions, and new ones go on above all that were issued after the backup. What was published
-// then is lost, so the coverage begins anew. Releases up to 0.3.0 refuse the log afterwards.
+// then is lost, so the coverage begins anew.
 //
 // It changes no limits, tries until ctx ends, and may be repeated. It returns the number of records.
 func MarkRestored(ctx context.Context, cfg Config) (records uint64, err error) {

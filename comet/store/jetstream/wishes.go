@@ -56,7 +56,7 @@ func (ws wishes) highest() (l limits) {
 // stands alone needs no renewal: comets that agree write nothing.
 func (ws wishes) renew(own, present limits, now time.Time) wishes {
 	ws = slices.Clone(ws)
-	if !ws.highest().atLeast(own).covers(present) { // set by an earlier release, or by hand
+	if !ws.highest().atLeast(own).covers(present) { // The stream was created without wishes, or changed by hand.
 		ws = append(ws, wish{present, now, now})
 	}
 	i := slices.IndexFunc(ws, func(w wish) bool { return w.limits == own })

@@ -25,7 +25,7 @@ type objects struct {
 	newest map[[2]string]int64 // the same, with those that have gone
 }
 
-// toggleObjects makes the objects, or closes them. A comet without them is like one of an earlier release.
+// toggleObjects makes the objects, or closes them.
 func (a *actor) toggleObjects() {
 	if o := a.objects; o != nil {
 		o.scores.Close()

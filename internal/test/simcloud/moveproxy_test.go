@@ -81,7 +81,7 @@ func TestDrainKeepsAMessageThatIsInAProxy(t *testing.T) {
 	}{
 		"idle polls end":                        {moment: time.Second / 2},
 		"moves are forced":                      {moment: proxyForcedAfter},
-		"the comet reports no port, like 0.6.0": {moment: time.Second / 2, hiddenHeaders: []string{endpoint.PeerPortHeader}},
+		"the proxy hides the port that the comet reports": {moment: time.Second / 2, hiddenHeaders: []string{endpoint.PeerPortHeader}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

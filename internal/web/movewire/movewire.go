@@ -29,7 +29,7 @@
 // # The barrier
 //
 // The barrier keeps a client's messages from crossing that close frame. An upgrade offers it in a second line of the
-// header, [Barrier], which comets of 0.6.0 do not read. The comet accepts with the same line in its response.
+// header, [Barrier]. The comet accepts with the same line in its response.
 //
 //  1. When the comet has released the session, it sends [BarrierPing], and goes on serving the client's frames.
 //  2. At the end of the client's present message, the balancer stops reading the client, and sends [BarrierPong].
@@ -160,8 +160,7 @@ type Result struct {
 	// Failed says why the session is gone.
 	Failed Reason `json:"failed,omitempty"`
 	// Later says that the matter is not settled, so the order should be repeated. The fields above are then provisional:
-	// Comet is the one that is trying to take the session, and Released says that its attempt has failed. Balancers of 0.6
-	// take them as final, and tell the client to handshake after the third.
+	// Comet is the one that is trying to take the session, and Released says that its attempt has failed.
 	Later bool `json:"later,omitempty"`
 	// Silent has the tags of the comets that a failed search has not heard from. One of them may have the session.
 	Silent []sticky.Tag `json:"silent,omitempty"`
@@ -171,6 +170,6 @@ type Result struct {
 	Departures map[Reason]int64 `json:"departures,omitempty"`
 	Pending    int64            `json:"pending,omitempty"`
 	// PollPause is the longest time for which the comet would wait for the next poll of a client that comes through a
-	// balancer. It is 0 if no such client is left. Comets of 0.6 do not report it.
+	// balancer. It is 0 if no such client is left. Only a report has it.
 	PollPause *time.Duration `json:"pollPause,omitempty"`
 }
