@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gorilla/websocket"
+	"github.com/fasthttp/websocket"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 

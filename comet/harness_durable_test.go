@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gorilla/websocket"
+	"github.com/fasthttp/websocket"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/halleycomet/halley/bayeux"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorilla/websocket"
+	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
