@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorilla/websocket"
+	"github.com/fasthttp/websocket"
 )
 
 func TestStopEndsADetachedSessionOnlyIfItLacksMessages(t *testing.T) {

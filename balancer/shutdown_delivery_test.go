@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorilla/websocket"
+	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"

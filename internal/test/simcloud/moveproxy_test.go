@@ -79,8 +79,8 @@ func TestDrainKeepsAMessageThatIsInAProxy(t *testing.T) {
 		moment        time.Duration
 		hiddenHeaders []string
 	}{
-		"idle polls end":                        {moment: time.Second / 2},
-		"moves are forced":                      {moment: proxyForcedAfter},
+		"idle polls end":   {moment: time.Second / 2},
+		"moves are forced": {moment: proxyForcedAfter},
 		"the proxy hides the port that the comet reports": {moment: time.Second / 2, hiddenHeaders: []string{endpoint.PeerPortHeader}},
 	} {
 		t.Run(name, func(t *testing.T) {
