@@ -273,7 +273,7 @@ func TestHandshakeRateOfANetwork(t *testing.T) {
 		a := newAdmission(time.Now)
 		in := func(ip string) bool {
 			why := a.reserveHandshake(&conf, netip.MustParseAddr(ip), 1, 0).refusal
-			if why != "" && why != ReasonHandshakePrefix {
+			if why != "" && why != reasonHandshakePrefix {
 				t.Fatal(why)
 			}
 			return why == ""

@@ -143,7 +143,7 @@ func TestQueueTimeIsOver(t *testing.T) {
 		if got := b.get("/page"); got.status != http.StatusServiceUnavailable || got.header.Get("Retry-After") == "" {
 			t.Errorf("a page: %d %v", got.status, got.header)
 		}
-		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueTimeout))); n != 3 {
+		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(reasonQueueTimeout))); n != 3 {
 			t.Errorf("%v were told so", n)
 		}
 
@@ -153,7 +153,7 @@ func TestQueueTimeIsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("no place in the queue", b.post(batch, "Origin: https://page.example"))
-		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueFull))); n != 1 {
+		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(reasonQueueFull))); n != 1 {
 			t.Errorf("%v were told so", n)
 		}
 	})

@@ -72,7 +72,7 @@ func TestLargestQueueDropsNoDurableMessage(t *testing.T) {
 		u, want := w.pollingUserBetweenPolls(r, "/d/x")
 		want = append(want, r.publish("/d/x", 3)...)
 		r.deliver(u, 30, 20_000)
-		if r.count("drops_total", string(comet.DropTotalBytes)) == 0 {
+		if r.count("drops_total", "total_bytes") == 0 {
 			t.Fatal("no message was dropped")
 		}
 		want = append(want, r.publish("/d/x", 1)...)

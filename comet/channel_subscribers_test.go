@@ -153,7 +153,7 @@ func TestLimitOfSessions(t *testing.T) {
 		f.handshake()
 		mustBe(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake"}]`).body,
 			`[{"channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"handshake","interval":5000,"timeout":20000},"ext":{"halley.elsewhere":"full"}}]`)
-		if f.refusals(RefusedFull) != 1 {
+		if f.refusals(refusedFull) != 1 {
 			t.Error("not counted")
 		}
 		f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`)
@@ -166,12 +166,12 @@ func TestDeepJSONIsRefused(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, nil)
 		deep := `[{"channel":"/b","data":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + `}]`
-		if r := f.request("POST", "/cometd", deep); r.status != 400 || f.refusals(RefusedDepth) != 1 {
+		if r := f.request("POST", "/cometd", deep); r.status != 400 || f.refusals(refusedDepth) != 1 {
 			t.Errorf("%d: %s", r.status, r.body)
 		}
 		c := f.ws()
 		c.say(deep)
-		if code := c.closed(); code != 1007 || f.refusals(RefusedDepth) != 2 {
+		if code := c.closed(); code != 1007 || f.refusals(refusedDepth) != 2 {
 			t.Errorf("closed with %d", code)
 		}
 	})
@@ -208,7 +208,7 @@ func TestMaxProcessing(t *testing.T) {
 		if s.Sessions() != 0 || <-released != outcomeCut {
 			t.Error("not swept")
 		}
-		if n := counter(s.stats.cuts, string(DropProcessing)); n != 1 {
+		if n := counter(s.stats.cuts, string(dropProcessing)); n != 1 {
 			t.Errorf("%v cuts counted", n)
 		}
 	})

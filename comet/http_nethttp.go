@@ -47,7 +47,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx.Init2(c, debugLog{s.log}, true)
 	if len(r.RequestURI) > framing.MaxProxiedHead {
 		// As in the comet's own server. The work of resolving a path grows with the square of its length.
-		s.refuseRequest(ctx, RefusedHeader, fasthttp.StatusRequestHeaderFieldsTooLarge, "the request header is too large")
+		s.refuseRequest(ctx, refusedHeader, fasthttp.StatusRequestHeaderFieldsTooLarge, "the request header is too large")
 	} else {
 		s.copyRequest(&ctx.Request, r)
 		s.Handler(ctx)
@@ -179,7 +179,7 @@ func (s *Server) hijackWebSocket(ctx *fasthttp.RequestCtx, c *httpConn) bool {
 	conn, buffers, err := c.control.Hijack()
 	if err != nil {
 		ctx.Response.Reset()
-		s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusNotImplemented, "no WebSocket here: the server's ResponseWriter cannot be hijacked")
+		s.refuseRequest(ctx, refusedTransport, fasthttp.StatusNotImplemented, "no WebSocket here: the server's ResponseWriter cannot be hijacked")
 		return false
 	}
 	for name, values := range c.writer.Header() {

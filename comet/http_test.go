@@ -34,30 +34,30 @@ func TestHTTP(t *testing.T) {
 	}{
 		{name: "trailing slash", method: "POST", path: "/cometd/", body: handshakeBody, status: 200, holds: `"successful":true`},
 		{name: "below the path", method: "POST", path: "/cometd/connect/x?y=1", body: handshakeBody, status: 200, holds: `"successful":true`},
-		{name: "beside the path", method: "POST", path: "/cometdx", body: handshakeBody, status: 404, refused: RefusedPath},
-		{name: "elsewhere", method: "GET", path: "/", status: 404, refused: RefusedPath},
-		{name: "out of the path", method: "POST", path: "/cometd/../x", body: handshakeBody, status: 404, refused: RefusedPath},
+		{name: "beside the path", method: "POST", path: "/cometdx", body: handshakeBody, status: 404, refused: refusedPath},
+		{name: "elsewhere", method: "GET", path: "/", status: 404, refused: refusedPath},
+		{name: "out of the path", method: "POST", path: "/cometd/../x", body: handshakeBody, status: 404, refused: refusedPath},
 		{name: "any content type", method: "POST", path: "/cometd", body: handshakeBody, headers: "Content-Type: text/plain", status: 200, holds: `"successful":true`},
 		{name: "form", method: "POST", path: "/cometd", body: "message=" + encoded, headers: "Content-Type: application/x-www-form-urlencoded; charset=utf-8", status: 200, holds: `"successful":true`},
 		{name: "form of two", method: "POST", path: "/cometd", body: `message=%7B"channel":"/b"%7D&message=[%7B"channel":"/c"%7D]`, headers: "Content-Type: application/x-www-form-urlencoded", status: 200, holds: `"/c"`},
-		{name: "form without message", method: "POST", path: "/cometd", body: `a=b`, headers: "Content-Type: application/x-www-form-urlencoded", status: 400, refused: RefusedJSON},
+		{name: "form without message", method: "POST", path: "/cometd", body: `a=b`, headers: "Content-Type: application/x-www-form-urlencoded", status: 400, refused: refusedJSON},
 		{name: "JSON labelled as a form", method: "POST", path: "/cometd", body: handshakeBody, headers: "Content-Type: application/x-www-form-urlencoded", status: 200, holds: `"successful":true`},
-		{name: "broken JSON", method: "POST", path: "/cometd", body: `[{"channel":`, status: 400, refused: RefusedJSON, holds: "not valid JSON"},
-		{name: "not UTF-8", method: "POST", path: "/cometd", body: "[{\"channel\":\"\xff\"}]", status: 400, refused: RefusedJSON},
-		{name: "empty", method: "POST", path: "/cometd", status: 400, refused: RefusedJSON},
-		{name: "no messages", method: "POST", path: "/cometd", body: `[1]`, status: 400, refused: RefusedShape},
-		{name: "a field twice", method: "POST", path: "/cometd", body: `[{"clientId":"a","clientId":"b"}]`, status: 400, refused: RefusedShape},
-		{name: "too large", method: "POST", path: "/cometd", body: big, status: 413, refused: RefusedTooLarge, holds: "too large: the server's max-message-size is 65536 bytes"},
-		{name: "handshake not first and not alone", method: "POST", path: "/cometd", body: `[{"channel":"/b"},{"channel":"/meta/handshake"}]`, status: 400, refused: RefusedAlone, holds: "only message"},
-		{name: "method", method: "PUT", path: "/cometd", body: handshakeBody, status: 405, refused: RefusedMethod},
-		{name: "plain GET", method: "GET", path: "/cometd", status: 400, refused: RefusedTransport},
-		{name: "bad upgrade", method: "GET", path: "/cometd", headers: "Connection: Upgrade\nUpgrade: websocket", status: 400, refused: RefusedTransport},
+		{name: "broken JSON", method: "POST", path: "/cometd", body: `[{"channel":`, status: 400, refused: refusedJSON, holds: "not valid JSON"},
+		{name: "not UTF-8", method: "POST", path: "/cometd", body: "[{\"channel\":\"\xff\"}]", status: 400, refused: refusedJSON},
+		{name: "empty", method: "POST", path: "/cometd", status: 400, refused: refusedJSON},
+		{name: "no messages", method: "POST", path: "/cometd", body: `[1]`, status: 400, refused: refusedShape},
+		{name: "a field twice", method: "POST", path: "/cometd", body: `[{"clientId":"a","clientId":"b"}]`, status: 400, refused: refusedShape},
+		{name: "too large", method: "POST", path: "/cometd", body: big, status: 413, refused: refusedTooLarge, holds: "too large: the server's max-message-size is 65536 bytes"},
+		{name: "handshake not first and not alone", method: "POST", path: "/cometd", body: `[{"channel":"/b"},{"channel":"/meta/handshake"}]`, status: 400, refused: refusedAlone, holds: "only message"},
+		{name: "method", method: "PUT", path: "/cometd", body: handshakeBody, status: 405, refused: refusedMethod},
+		{name: "plain GET", method: "GET", path: "/cometd", status: 400, refused: refusedTransport},
+		{name: "bad upgrade", method: "GET", path: "/cometd", headers: "Connection: Upgrade\nUpgrade: websocket", status: 400, refused: refusedTransport},
 		{name: "JSONP", method: "GET", path: "/cometd?jsonp=j.cb_1&message=" + encoded, status: 200, holds: `/**/j.cb_1([{"id":"1","channel":"/meta/handshake"`},
-		{name: "JSONP, script", method: "GET", path: "/cometd?jsonp=alert(1)&message=" + encoded, status: 400, refused: RefusedCallback},
-		{name: "JSONP without message", method: "GET", path: "/cometd?jsonp=cb", status: 400, refused: RefusedJSON},
+		{name: "JSONP, script", method: "GET", path: "/cometd?jsonp=alert(1)&message=" + encoded, status: 400, refused: refusedCallback},
+		{name: "JSONP without message", method: "GET", path: "/cometd?jsonp=cb", status: 400, refused: refusedJSON},
 		{name: "same origin", method: "POST", path: "/cometd", body: handshakeBody, headers: "Origin: https://comet.example", status: 200, holds: `"successful":true`},
-		{name: "foreign origin", method: "POST", path: "/cometd", body: handshakeBody, headers: "Origin: https://evil.example", status: 403, refused: RefusedOrigin, holds: "origin"},
-		{name: "foreign origin, upgrade", method: "GET", path: "/cometd", headers: "Origin: https://evil.example\nConnection: Upgrade\nUpgrade: websocket", status: 403, refused: RefusedOrigin},
+		{name: "foreign origin", method: "POST", path: "/cometd", body: handshakeBody, headers: "Origin: https://evil.example", status: 403, refused: refusedOrigin, holds: "origin"},
+		{name: "foreign origin, upgrade", method: "GET", path: "/cometd", headers: "Origin: https://evil.example\nConnection: Upgrade\nUpgrade: websocket", status: 403, refused: refusedOrigin},
 		{name: "preflight", method: "OPTIONS", path: "/cometd", headers: "Origin: https://comet.example", status: 200},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestFramedTwice(t *testing.T) {
 			if got := string(all); !strings.HasPrefix(got, "HTTP/1.1 400 ") || !strings.Contains(got, "Connection: close\r\n") || strings.Count(got, "HTTP/1.1") != 1 {
 				t.Errorf("%q: answer %q", headers, got)
 			}
-			if n := f.refusals(RefusedHTTP); n != 1 {
+			if n := f.refusals(refusedHTTP); n != 1 {
 				t.Errorf("counted %v times", n)
 			}
 		}
@@ -146,10 +146,10 @@ func TestNotHTTP(t *testing.T) {
 		name, sent, status string
 		why                Refusal
 	}{
-		{"garbage", "\x16\x03\x01 hello\r\n\r\n", "HTTP/1.1 400 ", RefusedHTTP},
-		{"header too large", "GET /cometd?x=" + strings.Repeat("x", 19<<10) + " HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 431 ", RefusedHeader},
-		{"body too large", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n", "HTTP/1.1 413 ", RefusedTooLarge},
-		{"too slow", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n[", "HTTP/1.1 408 ", RefusedSlow},
+		{"garbage", "\x16\x03\x01 hello\r\n\r\n", "HTTP/1.1 400 ", refusedHTTP},
+		{"header too large", "GET /cometd?x=" + strings.Repeat("x", 19<<10) + " HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 431 ", refusedHeader},
+		{"body too large", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n", "HTTP/1.1 413 ", refusedTooLarge},
+		{"too slow", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n[", "HTTP/1.1 408 ", refusedSlow},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
@@ -460,7 +460,7 @@ func TestJSONPObeysOrigins(t *testing.T) {
 				t.Errorf("%s: status %d, want %d", header, r.status, want)
 			}
 		}
-		if sessions, refused := f.Sessions(), f.refusals(RefusedOrigin); sessions != 3 || refused != 2 {
+		if sessions, refused := f.Sessions(), f.refusals(refusedOrigin); sessions != 3 || refused != 2 {
 			t.Errorf("%d sessions, %v refusals", sessions, refused)
 		}
 	})
@@ -502,7 +502,7 @@ func TestPanicsAreContained(t *testing.T) {
 		if code := ws.closed(); code != 1011 {
 			t.Errorf("closed with %d", code)
 		}
-		if n := f.refusals(RefusedPanic); n != 2 {
+		if n := f.refusals(refusedPanic); n != 2 {
 			t.Errorf("%v counted", n)
 		}
 		f.connected()

@@ -100,7 +100,7 @@ func slogAttrs(fields []zapcore.Field) []slog.Attr {
 // parserPanicked logs and counts a panic in a parser of one connection, which the caller ends. The input
 // that causes it can be sent again at will, so the log is limited.
 func (s *Server) parserPanicked(remote net.Addr, fault *panicguard.Panic) {
-	s.countRefusal(RefusedPanic, zap.Stringer("remote", remote))
+	s.countRefusal(refusedPanic, zap.Stringer("remote", remote))
 	s.panicWarnings.Log(s.log, zap.ErrorLevel, "panic while reading from a client; closing its connection",
 		zap.Stringer("remote", remote), zap.Any("panic", fault.Value), zap.ByteString("stack", fault.Stack))
 }

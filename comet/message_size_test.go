@@ -97,7 +97,7 @@ func TestRefusedMessageIsDropped(t *testing.T) {
 		if n.comes != 1 || len(n.frames) != 4 || len(n.frames[2]) < 90<<10 {
 			t.Errorf("refused %d times, %d frames", n.comes, len(n.frames))
 		}
-		if dropped := f.drops(DropTooLarge); dropped != 2 {
+		if dropped := f.drops(dropTooLarge); dropped != 2 {
 			t.Errorf("%v messages counted", dropped)
 		}
 		eventually(t, "a warning", func() bool { return logs.Len() > 0 })
@@ -142,7 +142,7 @@ func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
 		if order != "2467" && order != "02467" {
 			t.Errorf("got %s", order)
 		}
-		if dropped := f.drops(DropTooLarge); dropped != 3 {
+		if dropped := f.drops(dropTooLarge); dropped != 3 {
 			t.Errorf("%v messages counted, refused %d times", dropped, n.comes)
 		}
 	})

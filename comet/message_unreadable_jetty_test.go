@@ -46,7 +46,7 @@ func TestBatchesOfALinkThatFailsOnClasses(t *testing.T) {
 			if got != want {
 				t.Errorf("after %s: %s, want %s", answers, got, want)
 			}
-			if dropped := f.drops(DropUnreadable); (dropped == 2) != (answers == "+--+") {
+			if dropped := f.drops(dropUnreadable); (dropped == 2) != (answers == "+--+") {
 				t.Errorf("after %s: %v dropped", answers, dropped)
 			}
 		}

@@ -95,10 +95,10 @@ func (s *Server) Sessions() int { return s.sessions.numClients() }
 // countRefusal counts a refusal and logs it at debug level.
 func (s *Server) countRefusal(why Refusal, fields ...zap.Field) {
 	s.stats.refused.WithLabelValues(string(why)).Inc()
-	if why == RefusedPanic {
+	if why == refusedPanic {
 		s.stats.panics.Inc()
 	}
-	if why == RefusedTooLarge {
+	if why == refusedTooLarge {
 		s.warnTooLarge(fields)
 	}
 	s.log.Debug("refused", append(fields, zap.String("reason", string(why)))...)

@@ -89,8 +89,8 @@ func TestDropReasonsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, why := range []Drop{
-		DropQueueMessages, DropQueueBytes, DropUnackedMessages, DropUnackedBytes, DropTotalBytes, DropExpired, DropProcessing,
-		DropLeaving, DropServer, DropReplaced, DropTooLarge, DropForgotten, DropUnreadable,
+		dropQueueMessages, dropQueueBytes, dropUnackedMessages, dropUnackedBytes, dropTotalBytes, dropExpired, dropProcessing,
+		dropLeaving, dropServer, dropReplaced, dropTooLarge, dropForgotten, dropUnreadable,
 	} {
 		if !strings.Contains(string(reasons), "`"+string(why)+"`") {
 			t.Errorf("the reason %s is not documented", why)

@@ -45,7 +45,7 @@ func TestPolicyOnHandshakes(t *testing.T) {
 		mustBe(t, shake("bad"), `[{"channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"none","interval":0},"ext":{"realm":"r"}}]`)
 		mustBe(t, shake("later"), `[{"channel":"/meta/handshake","successful":false,"error":"403:busy:handshake_denied","advice":{"reconnect":"retry","interval":0}}]`)
 		mustHold(t, shake("fault"), `"error":"500::internal_error"`, `"reconnect":"none"`)
-		if n := f.refusals(RefusedPolicy); n != 3 {
+		if n := f.refusals(refusedPolicy); n != 3 {
 			t.Errorf("%v refusals", n)
 		}
 		if f.Sessions() != 1 {

@@ -47,7 +47,7 @@ func TestOversizedPublishIsRefusedInBayeux(t *testing.T) {
 		if got := f.request("POST", "/cometd", batchOfSizes(id, 600, 600)).status; got != 413 {
 			t.Errorf("a batch that can be split got status %d, want 413", got)
 		}
-		if got := f.refusals(RefusedTooLarge); got != 5 {
+		if got := f.refusals(refusedTooLarge); got != 5 {
 			t.Errorf("%v refusals were counted, want 5", got)
 		}
 		if got := strings.Count(fmt.Sprint(logged.All()), "max-message-size"); got != 1 {

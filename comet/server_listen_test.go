@@ -232,7 +232,7 @@ func (d drip) untilRefused(f *fixture, conn net.Conn, r *bufio.Reader) time.Dura
 			took := time.Since(began)
 			mustHold(f.tb, line, "HTTP/1.1 408 ")
 			eventually(f.tb, "closed", func() bool { _, err := io.WriteString(conn, d.drop); return err != nil })
-			if n := f.refusals(RefusedSlow); n != 1 {
+			if n := f.refusals(refusedSlow); n != 1 {
 				f.tb.Errorf("counted %v times, want once", n)
 			}
 			return took

@@ -148,10 +148,10 @@ func (s *session) confirmCountLocked(count ack, overHTTP bool) {
 // reportLostOnLink counts messages that were lost with a link's connection, because too many
 // were on their way to be kept. It may be called under locks.
 func (s *Server) reportLostOnLink(to *session, messages int) {
-	s.countDropped(DropForgotten, messages)
+	s.countDropped(dropForgotten, messages)
 	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
 		s.flusher.Schedule(logTask(func() {
-			s.log.Warn("messages were lost when the connection to another comet broke", zap.String("reason", string(DropForgotten)),
+			s.log.Warn("messages were lost when the connection to another comet broke", zap.String("reason", string(dropForgotten)),
 				zap.String("session", shortID(to.id)), zap.Int("messages", messages), zap.Int("suppressed", suppressed))
 		}))
 	}

@@ -116,9 +116,9 @@ func TestClientThatNeverAcksIsCut(t *testing.T) {
 			why    Drop
 			change func(*Config)
 		}{
-			{DropUnackedMessages, func(c *Config) { c.MaxQueue = 3 }},
-			{DropUnackedBytes, func(c *Config) { c.MaxMessageSize, c.MaxQueueBytes = 512, 512 }},
-			{DropUnackedMessages, func(c *Config) { c.MaxQueue, c.FullQueue = 3, FullQueueDrop }},
+			{dropUnackedMessages, func(c *Config) { c.MaxQueue = 3 }},
+			{dropUnackedBytes, func(c *Config) { c.MaxMessageSize, c.MaxQueueBytes = 512, 512 }},
+			{dropUnackedMessages, func(c *Config) { c.MaxQueue, c.FullQueue = 3, FullQueueDrop }},
 		} {
 			f := start(t, c.change)
 			id, other := f.acking(), f.connected()
@@ -345,7 +345,7 @@ func TestRefusedMessageForgetsNoOther(t *testing.T) {
 		peer.messageLimit = &messageLimit{max: 1 << 10, declared: true}
 		peer.enqueue(&outgoing{json: []byte("{}")})
 		peer.takeFinalMessages()
-		if why, ok := peer.enqueue(&outgoing{json: make([]byte, s.cfg.MaxQueueBytes*s.cfg.PeerQueueFactor)}); ok || why != DropTooLarge {
+		if why, ok := peer.enqueue(&outgoing{json: make([]byte, s.cfg.MaxQueueBytes*s.cfg.PeerQueueFactor)}); ok || why != dropTooLarge {
 			t.Errorf("a large one: %s, %v", why, ok)
 		}
 		if n := peer.keptLocked(); n != 1 {
@@ -376,7 +376,7 @@ func TestMessagesOnTheirWayAreBounded(t *testing.T) {
 		}
 		publish(f, publisher, "/b", 20)
 		c.hears(20, 20)
-		if lost := f.drops(DropForgotten); lost != 0 {
+		if lost := f.drops(dropForgotten); lost != 0 {
 			t.Errorf("%v lost, though all have come", lost)
 		}
 		c.Close()
@@ -386,7 +386,7 @@ func TestMessagesOnTheirWayAreBounded(t *testing.T) {
 		if n := strings.Count(body, `"data"`); n != kept || !strings.Contains(body, `"data":20}`) {
 			t.Errorf("%d messages came again, %d were kept: %s", n, kept, body)
 		}
-		if lost := f.drops(DropForgotten); int(lost) != 11-kept {
+		if lost := f.drops(dropForgotten); int(lost) != 11-kept {
 			t.Errorf("%v lost, %d kept", lost, kept)
 		}
 	})
@@ -414,7 +414,7 @@ func TestAnswerFitsTheLink(t *testing.T) {
 			}
 			got += n
 		}
-		if dropped := f.drops(DropTooLarge); dropped != 1 {
+		if dropped := f.drops(dropTooLarge); dropped != 1 {
 			t.Errorf("%v messages counted", dropped)
 		}
 	})

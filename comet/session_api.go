@@ -266,9 +266,9 @@ func (d *DirectMessage) DeliverTo(h *Session) error {
 	switch {
 	case cut:
 		return fmt.Errorf("comet: deliver: %w", ErrEnded)
-	case why == DropUnreadable:
+	case why == dropUnreadable:
 		return fmt.Errorf("comet: deliver to %q: %w for this client", m.Channel, bayeux.ErrChannel)
-	case why == DropTooLarge:
+	case why == dropTooLarge:
 		return fmt.Errorf("comet: deliver: %w: %w", ErrFull, ErrTooLarge)
 	}
 	return fmt.Errorf("comet: deliver: %w", ErrFull)

@@ -373,7 +373,7 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 			u.leave()
 			u.at.publish("/plain", 20)
 			w.equal("sessions", u.at.count("sessions"), 0)
-			w.equal("sessions cut for lack of an acknowledgement", u.at.count("cuts_total", string(comet.DropUnackedMessages)), 1)
+			w.equal("sessions cut for lack of an acknowledgement", u.at.count("cuts_total", "unacked_messages"), 1)
 		})
 	})
 	t.Run("keeps what a new socket has yet to ask for", func(t *testing.T) {
@@ -425,7 +425,7 @@ func TestBurstBeyondTheByteLimit(t *testing.T) {
 			u.socket = u.openSocket()
 			u.connect()
 			burst(w, r)
-			w.equal("sessions cut for their queue", u.at.count("cuts_total", string(comet.DropQueueBytes)), 1)
+			w.equal("sessions cut for their queue", u.at.count("cuts_total", "queue_bytes"), 1)
 		})
 	})
 }

@@ -19,7 +19,7 @@ func (s *session) isClient() bool { return !s.peer && !s.watcher }
 func (x *exchange) denyWatch(reply bayeux.Reply) bayeux.Reply {
 	x.srv.watchWarnings.Log(x.srv.log, zap.WarnLevel, "watch refused: it needs the API token, and must not come from a web page",
 		zap.Stringer("remote", x.remote))
-	return x.srv.denyHandshake(reply, RefusedPolicy, noReconnectAdvice()).Fail(bayeux.Denied(bayeux.OperationHandshake, endpoint.WatchDenied))
+	return x.srv.denyHandshake(reply, refusedPolicy, noReconnectAdvice()).Fail(bayeux.Denied(bayeux.OperationHandshake, endpoint.WatchDenied))
 }
 
 // reasonReadOnly is in the error of anything else that a watcher tries.

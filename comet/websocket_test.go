@@ -83,12 +83,12 @@ func TestBadFrames(t *testing.T) {
 		kind, code int
 		why        Refusal
 	}{
-		{"binary", "[]", websocket.BinaryMessage, 1003, RefusedBinary},
-		{"garbage", "hello", websocket.TextMessage, 1007, RefusedJSON},
-		{"not UTF-8", "[\"\xff\"]", websocket.TextMessage, 1007, RefusedJSON},
-		{"no messages", "[1]", websocket.TextMessage, 1007, RefusedShape},
-		{"handshake not alone", `[{"channel":"/meta/handshake"},{"channel":"/b"}]`, websocket.TextMessage, 1008, RefusedAlone},
-		{"too large", "[" + strings.Repeat(" ", 64<<10) + "]", websocket.TextMessage, 1009, RefusedTooLarge},
+		{"binary", "[]", websocket.BinaryMessage, 1003, refusedBinary},
+		{"garbage", "hello", websocket.TextMessage, 1007, refusedJSON},
+		{"not UTF-8", "[\"\xff\"]", websocket.TextMessage, 1007, refusedJSON},
+		{"no messages", "[1]", websocket.TextMessage, 1007, refusedShape},
+		{"handshake not alone", `[{"channel":"/meta/handshake"},{"channel":"/b"}]`, websocket.TextMessage, 1008, refusedAlone},
+		{"too large", "[" + strings.Repeat(" ", 64<<10) + "]", websocket.TextMessage, 1009, refusedTooLarge},
 	} {
 		for _, compressed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, compressed %v", c.name, compressed), func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestSocketOrigin(t *testing.T) {
 				c.Close()
 				t.Fatalf("a page of %s has a WebSocket", origin)
 			}
-			if resp == nil || resp.StatusCode != 403 || f.refusals(RefusedOrigin) != float64(i+1) {
+			if resp == nil || resp.StatusCode != 403 || f.refusals(refusedOrigin) != float64(i+1) {
 				t.Errorf("%s: %v %v", origin, resp, err)
 			}
 		}
@@ -248,18 +248,18 @@ func TestViolations(t *testing.T) {
 		code       uint16
 		why        Refusal
 	}{
-		{"text within a text", "018100000000" + "5b" + "818100000000" + "5d", 1002, RefusedFrame},
-		{"continuation of nothing", "808100000000" + "5b", 1002, RefusedFrame},
-		{"not masked", "81025b5d", 1002, RefusedFrame},
-		{"a length with the top bit set", "81ff" + "8000000000000001" + "00000000", 1009, RefusedTooLarge},
-		{"a huge length", "81ff" + "7fffffffffffffff" + "00000000", 1009, RefusedTooLarge},
-		{"a huge length within a text", "018100000000" + "5b" + "80ff" + "8000000000000001" + "00000000", 1009, RefusedTooLarge},
-		{"not decompressible", "c18400000000" + "ffffffff", 1007, RefusedJSON},
-		{"compressed, ending early", "c18300000000" + "0a1000", 1007, RefusedJSON},
-		{"a close frame with a code that is none", "888200000000" + "03ed", 1002, RefusedFrame},
-		{"a reserved opcode", "838000000000", 1002, RefusedFrame},
-		{"a ping in pieces", "098000000000", 1002, RefusedFrame},
-		{"a continuation that says it is compressed", "018000000000" + "c08000000000", 1002, RefusedFrame},
+		{"text within a text", "018100000000" + "5b" + "818100000000" + "5d", 1002, refusedFrame},
+		{"continuation of nothing", "808100000000" + "5b", 1002, refusedFrame},
+		{"not masked", "81025b5d", 1002, refusedFrame},
+		{"a length with the top bit set", "81ff" + "8000000000000001" + "00000000", 1009, refusedTooLarge},
+		{"a huge length", "81ff" + "7fffffffffffffff" + "00000000", 1009, refusedTooLarge},
+		{"a huge length within a text", "018100000000" + "5b" + "80ff" + "8000000000000001" + "00000000", 1009, refusedTooLarge},
+		{"not decompressible", "c18400000000" + "ffffffff", 1007, refusedJSON},
+		{"compressed, ending early", "c18300000000" + "0a1000", 1007, refusedJSON},
+		{"a close frame with a code that is none", "888200000000" + "03ed", 1002, refusedFrame},
+		{"a reserved opcode", "838000000000", 1002, refusedFrame},
+		{"a ping in pieces", "098000000000", 1002, refusedFrame},
+		{"a continuation that says it is compressed", "018000000000" + "c08000000000", 1002, refusedFrame},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -284,7 +284,7 @@ func TestViolations(t *testing.T) {
 				conn.Close()
 				eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
 				sum := 0.0
-				for _, why := range []Refusal{RefusedFrame, RefusedTooLarge, RefusedJSON} {
+				for _, why := range []Refusal{refusedFrame, refusedTooLarge, refusedJSON} {
 					sum += f.refusals(why)
 				}
 				if sum != 1 || f.refusals(c.why) != 1 {
@@ -313,7 +313,7 @@ func TestRefusedOriginsInTheLog(t *testing.T) {
 		if n := len(lines.All()[0].ContextMap()["origin"].(string)); n != maxLogged {
 			t.Errorf("%d bytes of the origin", n)
 		}
-		if n := f.refusals(RefusedOrigin); n != refused {
+		if n := f.refusals(refusedOrigin); n != refused {
 			t.Errorf("%v counted", n)
 		}
 	})

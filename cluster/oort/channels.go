@@ -29,35 +29,35 @@ func isObservable(channel string) bool {
 type Drop string
 
 const (
-	// DropNotBroadcast: the message was on a meta or service channel, which is never forwarded.
-	DropNotBroadcast Drop = "not_broadcast"
-	// DropCluster: it was on one of the cloud's own channels, but on no component's. A peer also sends
+	// dropNotBroadcast: the message was on a meta or service channel, which is never forwarded.
+	dropNotBroadcast Drop = "not_broadcast"
+	// dropCluster: it was on one of the cloud's own channels, but on no component's. A peer also sends
 	// those if /** is observed there.
-	DropCluster Drop = "cluster"
-	// DropChannel: its channel name was invalid or a pattern.
-	DropChannel Drop = "channel"
-	// DropNoData: it had no data, so clients would take it for a reply.
-	DropNoData Drop = "no_data"
-	// DropStale: it came over a link that has been replaced by another one, which delivers it, too.
+	dropCluster Drop = "cluster"
+	// dropChannel: its channel name was invalid or a pattern.
+	dropChannel Drop = "channel"
+	// dropNoData: it had no data, so clients would take it for a reply.
+	dropNoData Drop = "no_data"
+	// dropStale: it came over a link that has been replaced by another one, which delivers it, too.
 	// Or it was for a component, and from a comet that has left.
-	DropStale Drop = "stale"
-	// DropUnsent: it was from a component of this comet, and the other comet has not confirmed it.
-	DropUnsent Drop = "unsent"
+	dropStale Drop = "stale"
+	// dropUnsent: it was from a component of this comet, and the other comet has not confirmed it.
+	dropUnsent Drop = "unsent"
 )
 
-var allDrops = []Drop{DropNotBroadcast, DropCluster, DropChannel, DropNoData, DropStale, DropUnsent}
+var allDrops = []Drop{dropNotBroadcast, dropCluster, dropChannel, dropNoData, dropStale, dropUnsent}
 
 // dropReason returns why a peer's message must not reach local subscribers, or "" if it may.
 func dropReason(m *bayeux.Message) Drop {
 	switch {
 	case !bayeux.ValidChannel(m.Channel) || bayeux.IsWild(m.Channel):
-		return DropChannel
+		return dropChannel
 	case bayeux.KindOf(m.Channel) != bayeux.Broadcast:
-		return DropNotBroadcast
+		return dropNotBroadcast
 	case isClusterChannel(m.Channel):
-		return DropCluster
+		return dropCluster
 	case m.Data == "":
-		return DropNoData
+		return dropNoData
 	}
 	return ""
 }

@@ -9,15 +9,15 @@ import (
 func TestDropReason(t *testing.T) {
 	for channel, want := range map[string]Drop{
 		"/chat": "", "/a/b/c": "", "/oort": "", "/oortx/y": "",
-		"/oort/cloud": DropCluster, "/oort/objects/x": DropCluster, "/seti/all": DropCluster,
-		"/service/oort": DropNotBroadcast, "/service/x": DropNotBroadcast, "/meta/connect": DropNotBroadcast,
-		"": DropChannel, "chat": DropChannel, "/a//b": DropChannel, "/a/*": DropChannel, "/**": DropChannel,
+		"/oort/cloud": dropCluster, "/oort/objects/x": dropCluster, "/seti/all": dropCluster,
+		"/service/oort": dropNotBroadcast, "/service/x": dropNotBroadcast, "/meta/connect": dropNotBroadcast,
+		"": dropChannel, "chat": dropChannel, "/a//b": dropChannel, "/a/*": dropChannel, "/**": dropChannel,
 	} {
 		if got := dropReason(&bayeux.Message{Channel: channel, Data: "1"}); got != want {
 			t.Errorf("%q: %q, want %q", channel, got, want)
 		}
 	}
-	if got := dropReason(&bayeux.Message{Channel: "/chat"}); got != DropNoData {
+	if got := dropReason(&bayeux.Message{Channel: "/chat"}); got != dropNoData {
 		t.Errorf("without data: %q", got)
 	}
 }

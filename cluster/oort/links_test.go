@@ -121,7 +121,7 @@ func TestDuplicateLinks(t *testing.T) {
 	older.onMessage(message(t, `{"channel":"/chat","data":"doubled"}`))
 	newer.onMessage(message(t, `{"channel":"/chat","data":"once"}`))
 	equal(t, "delivered", f.delivered, []string{`/chat "once"`})
-	if n := c.counts.dropped[DropStale].Load(); n != 1 {
+	if n := c.counts.dropped[dropStale].Load(); n != 1 {
 		t.Errorf("%d dropped as stale", n)
 	}
 	newer.connectionChanged(evEnded)

@@ -50,10 +50,10 @@ func TestRefusedHandshake(t *testing.T) {
 	c.PeerMessage("s1", &bayeux.Message{Channel: channelCloud, Data: bayeux.RawJSON(`["` + urlC + `"]`)})
 	c.PeerGone("s1", true)
 	equal(t, "links", c.linkURLs(), nil)
-	if n := c.counts.refused[RefusedSecret].Load(); n != 1 {
+	if n := c.counts.refused[refusedSecret].Load(); n != 1 {
 		t.Errorf("%d counted for the secret", n)
 	}
-	if n := c.counts.refused[RefusedMalformed].Load(); n != 1 {
+	if n := c.counts.refused[refusedMalformed].Load(); n != 1 {
 		t.Errorf("%d counted as malformed", n)
 	}
 }
@@ -189,7 +189,7 @@ func TestAnnouncedComets(t *testing.T) {
 			t.Errorf("handshake %d: %v", i, ok)
 		}
 	}
-	if n := c.counts.refused[RefusedFull].Load(); n != 1 {
+	if n := c.counts.refused[refusedFull].Load(); n != 1 {
 		t.Errorf("%d refused as too many", n)
 	}
 }

@@ -63,7 +63,7 @@ func TestHandshakeAndJoinOnTheWire(t *testing.T) {
 			return len(f.delivered) == 2
 		})
 		equal(t, "delivered", f.delivered, []string{`/more {"a":1}`, "/more 2"})
-		if n := c.counts.dropped[DropCluster].Load() + c.counts.dropped[DropNotBroadcast].Load(); n != 3 {
+		if n := c.counts.dropped[dropCluster].Load() + c.counts.dropped[dropNotBroadcast].Load(); n != 3 {
 			t.Errorf("%d dropped", n)
 		}
 		equal(t, "links", c.linkURLs(), []string{p.url()})

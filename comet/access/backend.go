@@ -24,7 +24,7 @@ const (
 // deniedOutdated is no refusal: the cookie is that of an old upgrade, and the client is asked for its current one.
 const deniedOutdated Denial = "outdated"
 
-// deniedBlocked is counted as DeniedUnavailable: a page has come in the backend's place.
+// deniedBlocked is counted as deniedUnavailable: a page has come in the backend's place.
 const deniedBlocked Denial = "blocked"
 
 // identifyByCookie asks the backend about the cookie of a handshake.
@@ -33,38 +33,38 @@ func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 	login := p.cfg.Backend.LoginOf(m)
 	switch {
 	case login.Header == "":
-		return identity{}, DeniedMissing
+		return identity{}, deniedMissing
 	case !m.OriginChecked():
-		return identity{}, DeniedOrigin
+		return identity{}, deniedOrigin
 	case !current:
 		return identity{}, deniedOutdated
 	case len(login.Cookie) > maxCookie || len(login.Header) > maxLogin:
-		return identity{}, DeniedTooLong
+		return identity{}, deniedTooLong
 	case !utf8.ValidString(login.Header): // JSON would make another cookie of it
-		return identity{}, DeniedMalformed
+		return identity{}, deniedMalformed
 	}
 	who, err := p.cfg.Backend.Identify(m)
 	switch {
 	case errors.Is(err, backend.ErrRefused) && login.Cookie == "": // the backend may read nothing else
-		return identity{}, DeniedMissing
+		return identity{}, deniedMissing
 	case errors.Is(err, backend.ErrRefused):
-		return identity{}, DeniedCookie
+		return identity{}, deniedCookie
 	case errors.Is(err, backend.ErrBlocked):
 		return identity{}, deniedBlocked
 	case err != nil:
-		return identity{}, DeniedUnavailable
+		return identity{}, deniedUnavailable
 	case who.User == "":
-		return identity{}, DeniedMissing
+		return identity{}, deniedMissing
 	}
 	claims, err := decodeClaims([]byte(cmp.Or(who.Claims, "{}")))
 	if err != nil {
-		return identity{}, DeniedMalformed
+		return identity{}, deniedMalformed
 	}
 	claims["sub"], claims[p.userClaim()] = who.User, who.User
 	ends := sent.Add(who.Lifetime - rand.N(who.Lifetime/lifetimeSpread))
 	if !ends.After(time.Now()) {
 		p.logEndedLogin(claims, who.Lifetime, time.Since(sent))
-		return identity{}, DeniedUnavailable
+		return identity{}, deniedUnavailable
 	}
 	return identity{claims: claims, ends: ends, byCookie: true}, ""
 }

@@ -137,11 +137,11 @@ func TestTwoSecretsWithKeyIDs(t *testing.T) {
 	}{
 		{"old", nil, ""},
 		{"new", nil, ""},
-		{"other", nil, DeniedSignature},
+		{"other", nil, deniedSignature},
 		{"old", map[string]any{"kid": "old"}, ""},
 		{"new", map[string]any{"kid": "new"}, ""},
-		{"new", map[string]any{"kid": "old"}, DeniedSignature},
-		{"new", map[string]any{"kid": "other"}, DeniedKey},
+		{"new", map[string]any{"kid": "old"}, deniedSignature},
+		{"new", map[string]any{"kid": "other"}, deniedKey},
 	} {
 		if _, _, got := v.verify(sign(t, jwt.SigningMethodHS256, secrets[c.signer], withClaims(nil), c.header)); got != c.want {
 			t.Errorf("the %s secret with the header %v: got the denial %q, want %q", c.signer, c.header, got, c.want)

@@ -58,7 +58,7 @@ func TestOneUnusableKeyInASet(t *testing.T) {
 			}
 			// A key that cannot be used verifies nothing, under its own name neither.
 			other := sign(t, jwt.SigningMethodRS256, rsaKey, withClaims(nil), map[string]any{"kid": "x"})
-			if _, _, why := p.verifier.Load().verify(other); why != DeniedKey {
+			if _, _, why := p.verifier.Load().verify(other); why != deniedKey {
 				t.Errorf("the other key's token: %q", why)
 			}
 			entries := logs.All()

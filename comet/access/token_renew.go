@@ -33,7 +33,7 @@ func (p *Policy) RenewToken(s *comet.Session, m *comet.Message, channels []strin
 	for _, err := range answers {
 		// To go on would extend what the backend has not confirmed, and to end the subscription would give up too soon.
 		if err != nil && !errors.Is(err, backend.ErrRefused) {
-			why = DeniedUnavailable
+			why = deniedUnavailable
 		}
 	}
 	if why != "" {
@@ -55,7 +55,7 @@ func (p *Policy) RenewToken(s *comet.Session, m *comet.Message, channels []strin
 func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, Denial) {
 	v, token := p.verifier.Load(), p.findExtToken(m)
 	if v == nil || token == "" {
-		return identity{}, DeniedMissing
+		return identity{}, deniedMissing
 	}
 	who, why := p.identifyByToken(v, token)
 	if old := ClaimsOf(s); why == "" && (old == nil || old.Text(p.userClaim()) != who.claims.Text(p.userClaim())) {

@@ -102,41 +102,41 @@ func TestVerify(t *testing.T) {
 		{"with the line break of a file", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil) + "\r\n", ""},
 		{"RSA-PSS", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodPS512, rsaKey, nil), ""},
 		{"EC", readPEM, ecPublic, nil, bearer(jwt.SigningMethodES256, ecKey, nil), ""},
-		{"EC, another curve's algorithm", readPEM, ecPublic, nil, bearer(jwt.SigningMethodES384, ecdsa384Key, nil), DeniedAlgorithm},
+		{"EC, another curve's algorithm", readPEM, ecPublic, nil, bearer(jwt.SigningMethodES384, ecdsa384Key, nil), deniedAlgorithm},
 		{"Ed25519", readPEM, edPublic, nil, bearer(jwt.SigningMethodEdDSA, edKey, nil), ""},
 		{"HMAC", readSecret, append(secret, '\n'), nil, bearer(jwt.SigningMethodHS256, secret, nil), ""},
-		{"HMAC with more than the secret has", readSecret, secret, nil, bearer(jwt.SigningMethodHS512, secret, nil), DeniedAlgorithm},
+		{"HMAC with more than the secret has", readSecret, secret, nil, bearer(jwt.SigningMethodHS512, secret, nil), deniedAlgorithm},
 		{"the second key of a file", readPEM, append(append([]byte{}, edPublic...), rsaPublic...), nil, bearer(jwt.SigningMethodRS256, rsaKey, nil), ""},
-		{"the public key as a secret", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodHS256, rsaPublic, nil), DeniedAlgorithm},
-		{"none", readPEM, rsaPublic, nil, handmade(`{"alg":"none"}`, `{"sub":"ann","exp":99999999999}`), DeniedAlgorithm},
-		{"no algorithm", readPEM, rsaPublic, nil, handmade(`{}`, `{"sub":"ann","exp":99999999999}`), DeniedAlgorithm},
-		{"an unknown algorithm", readPEM, rsaPublic, nil, handmade(`{"alg":"XX"}`, `{}`), DeniedAlgorithm},
-		{"another's key", readPEM, ecPublic, nil, sign(t, jwt.SigningMethodES256, mustEC(), good, nil), DeniedSignature},
-		{"restricted", readPEM, rsaPublic, func(c *Config) { c.Algorithms = []string{"RS512"} }, bearer(jwt.SigningMethodRS256, rsaKey, nil), DeniedAlgorithm},
-		{"what must be understood", readPEM, rsaPublic, nil, sign(t, jwt.SigningMethodRS256, rsaKey, good, map[string]any{"crit": []string{"x"}}), DeniedMalformed},
-		{"no token at all", readPEM, rsaPublic, nil, "hello", DeniedMalformed},
-		{"too long", readPEM, rsaPublic, nil, strings.Repeat("x", MaxToken+1), DeniedTooLong},
+		{"the public key as a secret", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodHS256, rsaPublic, nil), deniedAlgorithm},
+		{"none", readPEM, rsaPublic, nil, handmade(`{"alg":"none"}`, `{"sub":"ann","exp":99999999999}`), deniedAlgorithm},
+		{"no algorithm", readPEM, rsaPublic, nil, handmade(`{}`, `{"sub":"ann","exp":99999999999}`), deniedAlgorithm},
+		{"an unknown algorithm", readPEM, rsaPublic, nil, handmade(`{"alg":"XX"}`, `{}`), deniedAlgorithm},
+		{"another's key", readPEM, ecPublic, nil, sign(t, jwt.SigningMethodES256, mustEC(), good, nil), deniedSignature},
+		{"restricted", readPEM, rsaPublic, func(c *Config) { c.Algorithms = []string{"RS512"} }, bearer(jwt.SigningMethodRS256, rsaKey, nil), deniedAlgorithm},
+		{"what must be understood", readPEM, rsaPublic, nil, sign(t, jwt.SigningMethodRS256, rsaKey, good, map[string]any{"crit": []string{"x"}}), deniedMalformed},
+		{"no token at all", readPEM, rsaPublic, nil, "hello", deniedMalformed},
+		{"too long", readPEM, rsaPublic, nil, strings.Repeat("x", MaxToken+1), deniedTooLong},
 
 		{"JWKS", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodRS256, rsaKey, good, kid("r")), ""},
 		{"JWKS, no kid", readJWKS, jwksRSAandSecret, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil), ""},
 		{"JWKS, a secret", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodHS256, secret, good, kid("s")), ""},
-		{"JWKS, the kid of another key", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodHS256, secret, good, kid("r")), DeniedAlgorithm},
-		{"JWKS, another algorithm than the key's", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodRS512, rsaKey, good, kid("r")), DeniedAlgorithm},
-		{"JWKS, an unknown kid", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodRS256, rsaKey, good, kid("x")), DeniedKey},
-		{"JWKS, a key that is for encryption", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodES256, ecKey, good, kid("e")), DeniedAlgorithm},
+		{"JWKS, the kid of another key", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodHS256, secret, good, kid("r")), deniedAlgorithm},
+		{"JWKS, another algorithm than the key's", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodRS512, rsaKey, good, kid("r")), deniedAlgorithm},
+		{"JWKS, an unknown kid", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodRS256, rsaKey, good, kid("x")), deniedKey},
+		{"JWKS, a key that is for encryption", readJWKS, jwksRSAandSecret, nil, sign(t, jwt.SigningMethodES256, ecKey, good, kid("e")), deniedAlgorithm},
 
-		{"expired", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"exp": now.Add(-time.Minute).Unix()}), DeniedExpired},
+		{"expired", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"exp": now.Add(-time.Minute).Unix()}), deniedExpired},
 		{"expired within the leeway", readPEM, rsaPublic, func(c *Config) { c.Leeway = 2 * time.Minute }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"exp": now.Add(-time.Minute).Unix()}), ""},
-		{"not yet", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"nbf": now.Add(time.Minute).Unix()}), DeniedNotYet},
-		{"endless", readPEM, rsaPublic, nil, sign(t, jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"sub": "ann"}, nil), DeniedEndless},
+		{"not yet", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"nbf": now.Add(time.Minute).Unix()}), deniedNotYet},
+		{"endless", readPEM, rsaPublic, nil, sign(t, jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"sub": "ann"}, nil), deniedEndless},
 		{"endless, allowed", readPEM, rsaPublic, func(c *Config) { c.RequireExpiry = false }, sign(t, jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"sub": "ann"}, nil), ""},
-		{"exp is a text", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"exp": "soon"}), DeniedMalformed},
+		{"exp is a text", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"exp": "soon"}), deniedMalformed},
 		{"the issuer", readPEM, rsaPublic, func(c *Config) { c.Issuer = "us" }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"iss": "us"}), ""},
-		{"another issuer", readPEM, rsaPublic, func(c *Config) { c.Issuer = "us" }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"iss": "them"}), DeniedIssuer},
-		{"no issuer", readPEM, rsaPublic, func(c *Config) { c.Issuer = "us" }, bearer(jwt.SigningMethodRS256, rsaKey, nil), DeniedIssuer},
+		{"another issuer", readPEM, rsaPublic, func(c *Config) { c.Issuer = "us" }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"iss": "them"}), deniedIssuer},
+		{"no issuer", readPEM, rsaPublic, func(c *Config) { c.Issuer = "us" }, bearer(jwt.SigningMethodRS256, rsaKey, nil), deniedIssuer},
 		{"one of the audiences", readPEM, rsaPublic, func(c *Config) { c.Audience = []string{"a", "b"} }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"aud": []string{"b", "c"}}), ""},
-		{"another audience", readPEM, rsaPublic, func(c *Config) { c.Audience = []string{"a"} }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"aud": "c"}), DeniedAudience},
-		{"no audience", readPEM, rsaPublic, func(c *Config) { c.Audience = []string{"a"} }, bearer(jwt.SigningMethodRS256, rsaKey, nil), DeniedAudience},
+		{"another audience", readPEM, rsaPublic, func(c *Config) { c.Audience = []string{"a"} }, bearer(jwt.SigningMethodRS256, rsaKey, jwt.MapClaims{"aud": "c"}), deniedAudience},
+		{"no audience", readPEM, rsaPublic, func(c *Config) { c.Audience = []string{"a"} }, bearer(jwt.SigningMethodRS256, rsaKey, nil), deniedAudience},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := DefaultConfig()
@@ -148,7 +148,7 @@ func TestVerify(t *testing.T) {
 				t.Fatal(err)
 			}
 			claims, ends, why := v.verify(c.token)
-			if why != c.want || (why == "" && claims == nil) || (why == DeniedSignature && claims != nil) {
+			if why != c.want || (why == "" && claims == nil) || (why == deniedSignature && claims != nil) {
 				t.Fatalf("%q %v, want %q", why, claims, c.want)
 			}
 			if why == "" && (claims["sub"] != "ann" || (cfg.RequireExpiry && ends.IsZero())) {
@@ -157,7 +157,7 @@ func TestVerify(t *testing.T) {
 			// A changed letter of the claims is never believed.
 			if parts := strings.Split(c.token, "."); why == "" {
 				forged := parts[0] + "." + handmade("", `{"sub":"eve","exp":99999999999}`)[1:] + parts[2]
-				if _, _, why := v.verify(forged); why != DeniedSignature {
+				if _, _, why := v.verify(forged); why != deniedSignature {
 					t.Errorf("forged: %q", why)
 				}
 			}

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 

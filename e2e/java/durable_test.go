@@ -82,7 +82,7 @@ func TestDurableChannelsReachAJavaServerOnce(t *testing.T) {
 		t.Errorf("%d messages are kept, want %d", kept, 2*rounds)
 	}
 	for _, c := range nodes[0].Server().InspectStore().Comets {
-		if (c.Mismatch == comet.MismatchNoStore) != (c.URL == j.URL) {
+		if (c.Mismatch == "no_store") != (c.URL == j.URL) {
 			t.Errorf("%+v", c)
 		}
 	}

@@ -18,9 +18,9 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/comet/store/jetstream"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )

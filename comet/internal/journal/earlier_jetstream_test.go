@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )

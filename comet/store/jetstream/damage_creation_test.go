@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 

@@ -18,7 +18,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )

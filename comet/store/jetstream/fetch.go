@@ -11,7 +11,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/internal/readwire"
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/internal/storetls"
 	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/storetls"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 
 // NATS adds half to the size of a program, so only those who ask for it get it.
 func TestOnlyTheStoreLinksNATS(t *testing.T) {
-	const client, server = "comet/store/jetstream", "comet/store/engine"
+	const client, server = "comet/store/jetstream", "internal/store/engine"
 	rules := []rule{
 		{name: "only the store speaks NATS", except: []string{client, server}, imports: []string{"github.com/nats-io"}},
 		{name: "only the engine has the NATS server", except: []string{server}, imports: []string{"github.com/nats-io/nats-server"}},

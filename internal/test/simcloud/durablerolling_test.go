@@ -26,16 +26,16 @@ func TestDurableRollingRestarts(t *testing.T) {
 		from, to func(*simcloud.CometConfig)
 		old, new comet.Mismatch // what comets with the old and the new settings see in each other
 	}{
-		"on":       {simcloud.Durable(), simcloud.Durable("/a/**"), "", comet.MismatchNoStore},
-		"off":      {simcloud.Durable("/a/**"), simcloud.Durable(), comet.MismatchNoStore, ""},
-		"patterns": {simcloud.Durable("/a/*", "/c"), simcloud.Durable("/b/**", "/c"), comet.MismatchChannels, comet.MismatchChannels},
+		"on":       {simcloud.Durable(), simcloud.Durable("/a/**"), "", "no_store"},
+		"off":      {simcloud.Durable("/a/**"), simcloud.Durable(), "no_store", ""},
+		"patterns": {simcloud.Durable("/a/*", "/c"), simcloud.Durable("/b/**", "/c"), "other_channels", "other_channels"},
 		"the same": {simcloud.Durable("/a/**"), simcloud.Durable("/a/1", "/a/**"), "", ""},
 		"store": {simcloud.Durable("/a/**"), func(cfg *simcloud.CometConfig) {
 			if another == nil {
 				another = memstore.New()
 			}
 			cfg.Server.DurableChannels, cfg.Server.Store = []string{"/a/**"}, another.Conn()
-		}, comet.MismatchStore, comet.MismatchStore},
+		}, "other_store", "other_store"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -179,7 +179,7 @@ func TestCometStartsWhileTheStoreIsAway(t *testing.T) {
 				from := 0
 				if log != c.Store {
 					from = len(orders.Confirmed()) // from when it is known, they are forwarded
-					reports(c, first, 1, comet.MismatchStore)
+					reports(c, first, 1, "other_store")
 				}
 				time.Sleep(time.Second)
 				orders.Stop()

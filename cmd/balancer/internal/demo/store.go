@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/store/engine"
 )
 
 // logBytes limits the log, which lies in a temporary directory, and so perhaps in memory.

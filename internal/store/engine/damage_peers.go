@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"github.com/halleycomet/halley/comet/store/internal/storetls"
+	"github.com/halleycomet/halley/internal/store/storetls"
 )
 
 // awaitPeers returns when a damaged node may begin anew. Meanwhile its server runs without JetStream and without clients,

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/halleycomet/halley/comet/store/internal/logfiles"
+	"github.com/halleycomet/halley/internal/store/logfiles"
 )
 
 // NATS's folders within the directory.

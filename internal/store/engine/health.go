@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/halleycomet/halley/comet/store/internal/storetls"
+	"github.com/halleycomet/halley/internal/store/storetls"
 )
 
 // healthPrefix and the name of a node are the subject on which it says what is wrong with it. An empty answer is good.
