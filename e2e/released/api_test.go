@@ -23,6 +23,16 @@ import (
 
 const module = "github.com/halleycomet/halley/"
 
+// promised matches the names that docs/reference/upgrade.md promises to keep. The manual sends its readers to the go doc of
+// most public packages, so all that those export counts as shown.
+var promised = regexp.MustCompile(`^(bayeux|comet|cluster/oort/(seti|object))[/.]|^cluster(/oort)?\.(Config(\.\w+)?|DefaultConfig|Cloud)$`)
+
+// isPromised reports whether a line of the list is about such a name.
+func isPromised(line string) bool {
+	name := strings.NewReplacer("(*", "", ")", "").Replace(strings.Fields(line)[1])
+	return promised.MatchString(name) && !strings.HasPrefix(name, "comet/store/engine.") // It is public only in 0.9.3.
+}
+
 // A program that uses everything on the list, with the types that stand there, still compiles. So aliases and moves
 // are no matter.
 func TestAPI(t *testing.T) {
@@ -30,7 +40,7 @@ func TestAPI(t *testing.T) {
 	const list = "api.txt"
 	compiled := compile(t, source)
 	if *update {
-		extend(t, list, exported(t, compiled), firstWords(2))
+		write(t, list, slices.DeleteFunc(exported(t, compiled), func(line string) bool { return !isPromised(line) }))
 	}
 	lines := read(t, list)
 	for i, why := range compiled.check(t, lines) {

@@ -4,6 +4,7 @@ package released
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -81,21 +82,29 @@ func excepted(t *testing.T, list, line string) bool {
 	return slices.Contains(readLines(t, "exceptions.txt"), list+": "+line)
 }
 
-// Each exception names an entry of a list, and has its reason in a comment above it.
+// An exception is a break that users must be told of. So it names an entry of a list, and the comment above its group
+// quotes the upgrade step from the changelog's first section. Settings files are stored data, and have no exceptions.
 func TestExceptions(t *testing.T) {
 	if *update {
 		t.Skip("the lists are being written")
 	}
 	t.Parallel()
-	lines := readLines(t, "exceptions.txt")
-	for i, line := range lines {
+	changelog, err := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
+	must(t, err)
+	firstSection := strings.Split(string(changelog), "\n## ")[1]
+	step := ""
+	for _, line := range readLines(t, "exceptions.txt") {
 		if isComment(line) {
+			step = strings.TrimPrefix(line, "# ")
 			continue
 		}
-		if i == 0 || !isComment(lines[i-1]) {
-			t.Errorf("no reason stands above %s", line)
+		if step == "" || !strings.Contains(firstSection, step) {
+			t.Errorf("the changelog's first section lacks the words %q, which stand above %s", step, line)
 		}
 		list, entry, _ := strings.Cut(line, ": ")
+		if list == "keys.txt" {
+			t.Errorf("a stored settings file must still be read: %s", line)
+		}
 		if !slices.Contains(read(t, list), entry) {
 			t.Errorf("remove this exception, whose entry is not on the list: %s", line)
 		}
