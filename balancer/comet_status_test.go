@@ -46,7 +46,7 @@ func TestResolveCometName(t *testing.T) {
 	} {
 		got, err := resolveCometName(comets, called)
 		if said, ambiguous := strings.CutPrefix(want, several); ambiguous {
-			if !errors.Is(err, ErrSeveralComets) || !strings.HasSuffix(err.Error(), said) {
+			if !errors.Is(err, errSeveralComets) || !strings.HasSuffix(err.Error(), said) {
 				t.Errorf("%q: %q, %v; want %s", called, got, err, want)
 			}
 			continue

@@ -67,8 +67,8 @@ type Limits struct {
 	QueueTime time.Duration
 }
 
-// DefaultLimits returns the defaults described with the fields.
-func DefaultLimits() Limits {
+// defaultLimits returns the defaults described with the fields.
+func defaultLimits() Limits {
 	return Limits{
 		MaxBody:         1 << 20,
 		ReadTimeout:     10 * time.Second,
@@ -201,8 +201,8 @@ type Admission struct {
 	MaxConnsPerIP int
 }
 
-// DefaultAdmission returns the defaults described with the fields.
-func DefaultAdmission() Admission {
+// defaultAdmission returns the defaults described with the fields.
+func defaultAdmission() Admission {
 	return Admission{HandshakeBurst: 250 * time.Millisecond, HandshakeWait: 2 * time.Second}
 }
 

@@ -50,8 +50,8 @@ type Routing struct {
 // maxLearnSessions limits Routing.LearnSessions to about 2 GB.
 const maxLearnSessions = 10_000_000
 
-// DefaultRouting returns the defaults described with the fields.
-func DefaultRouting() Routing {
+// defaultRouting returns the defaults described with the fields.
+func defaultRouting() Routing {
 	return Routing{IPPrefix4: 32, IPPrefix6: 64, SlowStart: 10 * time.Second, LearnTime: 5 * time.Minute}
 }
 
@@ -96,8 +96,8 @@ type Discovery struct {
 	DNSServer string `reload:"restart"`
 }
 
-// DefaultDiscovery returns the defaults described with the fields.
-func DefaultDiscovery() Discovery { return Discovery{DNSInterval: 5 * time.Second} }
+// defaultDiscovery returns the defaults described with the fields.
+func defaultDiscovery() Discovery { return Discovery{DNSInterval: 5 * time.Second} }
 
 func (d *Discovery) validate() error {
 	var errs invalid.Errors
@@ -133,8 +133,8 @@ type Outliers struct {
 	MaxEjected int
 }
 
-// DefaultOutliers returns the defaults described with the fields.
-func DefaultOutliers() Outliers {
+// defaultOutliers returns the defaults described with the fields.
+func defaultOutliers() Outliers {
 	return Outliers{PassiveFailures: 5, PassiveWindow: 10 * time.Second, MaxEjected: 50}
 }
 

@@ -68,7 +68,7 @@ func TestLimitsAreChecked(t *testing.T) {
 		{"hold", func(l *Limits) *time.Duration { return &l.Hold }, true},
 	} {
 		for value, fine := range map[time.Duration]bool{-1: false, 0: setting.zero, 1: true} {
-			l := DefaultLimits()
+			l := defaultLimits()
 			*setting.of(&l) = value
 			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
 				t.Errorf("%s of %d: %v", setting.name, value, err)
@@ -88,14 +88,14 @@ func TestLimitsAreChecked(t *testing.T) {
 		{"comet-max-queue", func(l *Limits) *int { return &l.Comet.MaxQueue }, true},
 	} {
 		for value, fine := range map[int]bool{-1: false, 0: setting.zero, 1: true} {
-			l := DefaultLimits()
+			l := defaultLimits()
 			*setting.of(&l) = value
 			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
 				t.Errorf("%s of %d: %v", setting.name, value, err)
 			}
 		}
 	}
-	l := DefaultLimits()
+	l := defaultLimits()
 	l.RetryMax = l.RetryMin
 	if l.validate() != nil {
 		t.Error("retry-max may be retry-min")

@@ -311,7 +311,7 @@ func injectFaults(ctx context.Context, t *testing.T, b *testBalancer, cfg Config
 			fallthrough
 		case 7:
 			if i%8 == 7 {
-				cfg.Comets, cfg.Limits.Comet, cfg.Limits.MaxIdle = list, most, DefaultLimits().MaxIdle
+				cfg.Comets, cfg.Limits.Comet, cfg.Limits.MaxIdle = list, most, defaultLimits().MaxIdle
 			}
 			if _, restart, err := b.Reload(cfg); err != nil || len(restart) > 0 {
 				t.Errorf("reload: %v, %v", restart, err)

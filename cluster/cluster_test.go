@@ -387,7 +387,7 @@ func TestSynced(t *testing.T) {
 		if took := time.Since(began); took != cfg.SyncedTimeout {
 			t.Errorf("synced after %v with nobody reached", took)
 		}
-		eventually(t, "the count of a failed join", func() bool { return a.Stats().JoinFailures > 0 })
+		eventually(t, "the count of a failed join", func() bool { return a.counters.joinFailures.Load() > 0 })
 	})
 }
 

@@ -37,7 +37,7 @@ func TestPacketsWithoutTheKeyAreRefusedLoggedAndCounted(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "the count", func() bool { return a.Stats().RefusedKey == many })
+		eventually(t, "the count", func() bool { return a.counters.refusedKey.Load() == many })
 		lines := a.logs.FilterMessageSnippet("Decrypt packet failed")
 		if n := lines.Len(); n != lineBurst {
 			t.Errorf("%d packets made %d log lines", many, n)
@@ -47,7 +47,7 @@ func TestPacketsWithoutTheKeyAreRefusedLoggedAndCounted(t *testing.T) {
 				t.Errorf("logged %v %q", l.Level, l.Message)
 			}
 		}
-		if a.Stats().Unlogged == 0 {
+		if a.counters.unlogged.Load() == 0 {
 			t.Error("the lines left out were not counted")
 		}
 	})
@@ -66,7 +66,7 @@ func TestNodeWithoutTheKeyIsRefusedLoggedAndCounted(t *testing.T) {
 				cfg := testConfig("foreign", "t1")
 				cfg.Keys, cfg.Join = keys, []string{a.Addr()}
 				f := start(t, net, cfg)
-				eventually(t, "the refusal", func() bool { return a.Stats().RefusedKey > 0 && f.Stats().JoinFailures > 0 })
+				eventually(t, "the refusal", func() bool { return a.counters.refusedKey.Load() > 0 && f.counters.joinFailures.Load() > 0 })
 				wait(t, "Synced", f.Synced())
 				if len(f.View().Nodes) != 1 || len(a.View().Nodes) != 1 {
 					t.Errorf("it sees %v, and a sees %v", f.View().Nodes, a.View().Nodes)
@@ -95,7 +95,7 @@ func TestKeysAreRotated(t *testing.T) {
 		b.awaitState(a, Leaving)
 		b.SetState(Leaving)
 		a.awaitState(b, Leaving)
-		if n := a.Stats().RefusedKey + b.Stats().RefusedKey; n != 0 {
+		if n := a.counters.refusedKey.Load() + b.counters.refusedKey.Load(); n != 0 {
 			t.Errorf("%d refused", n)
 		}
 	})
@@ -111,7 +111,7 @@ func TestAnotherLabelIsRefused(t *testing.T) {
 		cfg = testConfig("b", "t1")
 		cfg.Label, cfg.Join = "blue", []string{a.Addr()}
 		b := start(t, net, cfg)
-		eventually(t, "the refusal", func() bool { return a.Stats().RefusedLabel > 0 && b.Stats().JoinFailures > 0 })
+		eventually(t, "the refusal", func() bool { return a.counters.refusedLabel.Load() > 0 && b.counters.joinFailures.Load() > 0 })
 		cfg = testConfig("c", "t1")
 		cfg.Label, cfg.Join = "red", []string{a.Addr()}
 		allSee(a, start(t, net, cfg))
@@ -131,7 +131,7 @@ func TestStreamsAreBoundedAndClosedAtTheEnd(t *testing.T) {
 		for range 3 {
 			net.dial(t, a.Addr())
 		}
-		eventually(t, "the refusal", func() bool { return a.Stats().RefusedStreams == 1 })
+		eventually(t, "the refusal", func() bool { return a.counters.refusedStreams.Load() == 1 })
 		// Two are held open by somebody who says nothing for an hour. The bubble finds their goroutines, if any are left.
 		a.end()
 	})

@@ -30,7 +30,7 @@ func TestStopDoesNotWaitForAFrozenMember(t *testing.T) {
 				if took := time.Since(began); took > cfg.LeaveTimeout/2 {
 					t.Errorf("the stop took %v, want at most %v", took, cfg.LeaveTimeout/2)
 				}
-				if n := a.Stats().JoinFailures; n != 0 {
+				if n := a.counters.joinFailures.Load(); n != 0 {
 					t.Errorf("the stop has counted %d failed joins, want none", n)
 				}
 			})

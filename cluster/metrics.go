@@ -6,41 +6,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Stats holds counters since the start.
-type Stats struct {
-	// RefusedKey counts packets and streams that were not encrypted with one of this node's keys.
-	RefusedKey uint64
-	// RefusedLabel counts packets and streams with the label of another cluster.
-	RefusedLabel uint64
-	// RefusedStreams counts streams that were closed at once because [Config.MaxStreams] were open.
-	RefusedStreams uint64
-	// Malformed counts events with invalid metadata.
-	Malformed uint64
-	// Forgotten counts incarnations that were dropped from the views because of [Config.GoneLimit].
-	Forgotten uint64
-	// Joins and JoinFailures count dials of the join list and of lost members.
-	Joins, JoinFailures uint64
-	// Unlogged counts lines of memberlist that were not logged because of the rate limit.
-	Unlogged uint64
-}
-
+// counters count events since the start.
 type counters struct {
-	refusedKey, refusedLabel, refusedStreams atomic.Uint64
-	malformed, forgotten                     atomic.Uint64
-	joins, joinFailures, unlogged            atomic.Uint64
-}
-
-func (c *counters) snapshot() Stats {
-	return Stats{
-		RefusedKey:     c.refusedKey.Load(),
-		RefusedLabel:   c.refusedLabel.Load(),
-		RefusedStreams: c.refusedStreams.Load(),
-		Malformed:      c.malformed.Load(),
-		Forgotten:      c.forgotten.Load(),
-		Joins:          c.joins.Load(),
-		JoinFailures:   c.joinFailures.Load(),
-		Unlogged:       c.unlogged.Load(),
-	}
+	refusedKey     atomic.Uint64 // packets and streams that were not encrypted with one of this node's keys
+	refusedLabel   atomic.Uint64 // packets and streams with the label of another cluster
+	refusedStreams atomic.Uint64 // streams that were closed at once because Config.MaxStreams were open
+	malformed      atomic.Uint64 // events with invalid metadata
+	joinFailures   atomic.Uint64 // failed dials of the join list and of lost members
+	unlogged       atomic.Uint64 // lines of memberlist that were not logged because of the rate limit
 }
 
 // Collector returns a collector for the metrics.
@@ -76,8 +49,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		alone = 1
 	}
 	ch <- prometheus.MustNewConstMetric(aloneDesc, prometheus.GaugeValue, alone)
-	stats := c.members.Stats()
-	for reason, n := range map[string]uint64{"key": stats.RefusedKey, "label": stats.RefusedLabel, "streams": stats.RefusedStreams, "malformed": stats.Malformed} {
+	all := c.members.counters
+	for reason, n := range map[string]uint64{
+		"key": all.refusedKey.Load(), "label": all.refusedLabel.Load(), "streams": all.refusedStreams.Load(), "malformed": all.malformed.Load(),
+	} {
 		ch <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(n), reason)
 	}
 }

@@ -49,9 +49,7 @@ func (r *redialler) redial(ctx context.Context, addr string) {
 	period, cancel := context.WithTimeout(ctx, redialTime)
 	defer cancel()
 	for sleep.For(period, redialPause/2+rand.N(redialPause)) && isLost(r.view(), addr) {
-		if r.dial(addr) == nil {
-			r.counters.joins.Add(1)
-		} else if ctx.Err() == nil {
+		if r.dial(addr) != nil && ctx.Err() == nil {
 			r.counters.joinFailures.Add(1)
 		}
 	}

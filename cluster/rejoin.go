@@ -149,7 +149,6 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 	for i, addr := range addrs {
 		switch {
 		case errs[i] == nil:
-			r.logs.counters.joins.Add(1)
 			joined = append(joined, addr)
 		case ctx.Err() == nil:
 			r.logs.counters.joinFailures.Add(1)

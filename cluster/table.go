@@ -20,10 +20,9 @@ const (
 // table is all that is known of the incarnations. It belongs to the updater's
 // goroutine and has no lock.
 type table struct {
-	live    map[string]Node // by name in the gossip
-	gone    []Node          // the oldest first, at most limit
-	limit   int
-	dropped uint64 // gone incarnations forgotten for want of room
+	live  map[string]Node // by name in the gossip
+	gone  []Node          // the oldest first, at most limit
+	limit int
 
 	goodbyes   map[string]bool         // the live nodes that have said goodbye
 	duplicates map[duplicate]time.Time // when each pair was first seen; zero once reported
@@ -113,7 +112,6 @@ func (t *table) addGone(n Node) {
 	t.gone = append(t.gone, n)
 	if over := len(t.gone) - t.limit; over > 0 {
 		t.gone = slices.Delete(t.gone, 0, over)
-		t.dropped += uint64(over)
 	}
 }
 

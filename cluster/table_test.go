@@ -111,9 +111,6 @@ func TestTheGoneAreBounded(t *testing.T) {
 	if got := states(table.buildView()); got != "a/7:failed a/8:failed a/9:failed z/1:up" {
 		t.Errorf("view %q", got)
 	}
-	if table.dropped != 7 {
-		t.Errorf("%d dropped", table.dropped)
-	}
 }
 
 func TestMalformedEventsChangeNothing(t *testing.T) {
@@ -152,7 +149,7 @@ func TestUpdaterCountsAndLogsMalformedEvents(t *testing.T) {
 	}
 	k.inbox.put(eventFor(tableNode("a", "1", 1), false))
 	k.applyPending()
-	if got := count.snapshot().Malformed; got != 100 {
+	if got := count.malformed.Load(); got != 100 {
 		t.Errorf("%d counted", got)
 	}
 	if n := seen.FilterMessageSnippet("node ignored").Len(); n != lineBurst {

@@ -75,7 +75,6 @@ func (u *updater) applyPending() {
 		u.logChange(n, what)
 	}
 	if changed {
-		u.logs.counters.forgotten.Store(u.table.dropped)
 		u.hub.publishView(u.table.buildView())
 	}
 }

@@ -333,11 +333,11 @@ func mustBe(tb testing.TB, got, want string) {
 	}
 }
 
-func (f *fixture) refusals(why Refusal) float64 {
+func (f *fixture) refusals(why refusalReason) float64 {
 	return testutil.ToFloat64(f.stats.refused.WithLabelValues(string(why)))
 }
 
-func (f *fixture) drops(why Drop) float64 {
+func (f *fixture) drops(why dropReason) float64 {
 	return testutil.ToFloat64(f.stats.drops.WithLabelValues(string(why)))
 }
 

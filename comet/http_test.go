@@ -29,7 +29,7 @@ func TestHTTP(t *testing.T) {
 	for _, c := range []struct {
 		name, method, path, body, headers string
 		status                            int
-		refused                           Refusal
+		refused                           refusalReason
 		holds                             string
 	}{
 		{name: "trailing slash", method: "POST", path: "/cometd/", body: handshakeBody, status: 200, holds: `"successful":true`},
@@ -144,7 +144,7 @@ func TestNotHTTP(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, sent, status string
-		why                Refusal
+		why                refusalReason
 	}{
 		{"garbage", "\x16\x03\x01 hello\r\n\r\n", "HTTP/1.1 400 ", refusedHTTP},
 		{"header too large", "GET /cometd?x=" + strings.Repeat("x", 19<<10) + " HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 431 ", refusedHeader},

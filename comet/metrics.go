@@ -93,7 +93,7 @@ func (s *Server) Collector() prometheus.Collector { return s.stats }
 func (s *Server) Sessions() int { return s.sessions.numClients() }
 
 // countRefusal counts a refusal and logs it at debug level.
-func (s *Server) countRefusal(why Refusal, fields ...zap.Field) {
+func (s *Server) countRefusal(why refusalReason, fields ...zap.Field) {
 	s.stats.refused.WithLabelValues(string(why)).Inc()
 	if why == refusedPanic {
 		s.stats.panics.Inc()

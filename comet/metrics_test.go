@@ -88,7 +88,7 @@ func TestDropReasonsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, why := range []Drop{
+	for _, why := range []dropReason{
 		dropQueueMessages, dropQueueBytes, dropUnackedMessages, dropUnackedBytes, dropTotalBytes, dropExpired, dropProcessing,
 		dropLeaving, dropServer, dropReplaced, dropTooLarge, dropForgotten, dropUnreadable,
 	} {

@@ -113,7 +113,7 @@ func TestClientThatNeverAcksIsCut(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		for _, c := range []struct {
-			why    Drop
+			why    dropReason
 			change func(*Config)
 		}{
 			{dropUnackedMessages, func(c *Config) { c.MaxQueue = 3 }},

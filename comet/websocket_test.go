@@ -81,7 +81,7 @@ func TestBadFrames(t *testing.T) {
 	for _, c := range []struct {
 		name, text string
 		kind, code int
-		why        Refusal
+		why        refusalReason
 	}{
 		{"binary", "[]", websocket.BinaryMessage, 1003, refusedBinary},
 		{"garbage", "hello", websocket.TextMessage, 1007, refusedJSON},
@@ -246,7 +246,7 @@ func TestViolations(t *testing.T) {
 	for _, c := range []struct {
 		name, sent string // hex
 		code       uint16
-		why        Refusal
+		why        refusalReason
 	}{
 		{"text within a text", "018100000000" + "5b" + "818100000000" + "5d", 1002, refusedFrame},
 		{"continuation of nothing", "808100000000" + "5b", 1002, refusedFrame},
@@ -284,7 +284,7 @@ func TestViolations(t *testing.T) {
 				conn.Close()
 				eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
 				sum := 0.0
-				for _, why := range []Refusal{refusedFrame, refusedTooLarge, refusedJSON} {
+				for _, why := range []refusalReason{refusedFrame, refusedTooLarge, refusedJSON} {
 					sum += f.refusals(why)
 				}
 				if sum != 1 || f.refusals(c.why) != 1 {

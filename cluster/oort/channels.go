@@ -25,30 +25,30 @@ func isObservable(channel string) bool {
 	return bayeux.KindOf(channel) == bayeux.Broadcast && !isClusterChannel(channel)
 }
 
-// Drop is the reason for not delivering a message that came over a link, and a metric label.
-type Drop string
+// dropReason is the reason for not delivering a message that came over a link, and a metric label.
+type dropReason string
 
 const (
 	// dropNotBroadcast: the message was on a meta or service channel, which is never forwarded.
-	dropNotBroadcast Drop = "not_broadcast"
+	dropNotBroadcast dropReason = "not_broadcast"
 	// dropCluster: it was on one of the cloud's own channels, but on no component's. A peer also sends
 	// those if /** is observed there.
-	dropCluster Drop = "cluster"
+	dropCluster dropReason = "cluster"
 	// dropChannel: its channel name was invalid or a pattern.
-	dropChannel Drop = "channel"
+	dropChannel dropReason = "channel"
 	// dropNoData: it had no data, so clients would take it for a reply.
-	dropNoData Drop = "no_data"
+	dropNoData dropReason = "no_data"
 	// dropStale: it came over a link that has been replaced by another one, which delivers it, too.
 	// Or it was for a component, and from a comet that has left.
-	dropStale Drop = "stale"
+	dropStale dropReason = "stale"
 	// dropUnsent: it was from a component of this comet, and the other comet has not confirmed it.
-	dropUnsent Drop = "unsent"
+	dropUnsent dropReason = "unsent"
 )
 
-var allDrops = []Drop{dropNotBroadcast, dropCluster, dropChannel, dropNoData, dropStale, dropUnsent}
+var allDrops = []dropReason{dropNotBroadcast, dropCluster, dropChannel, dropNoData, dropStale, dropUnsent}
 
-// dropReason returns why a peer's message must not reach local subscribers, or "" if it may.
-func dropReason(m *bayeux.Message) Drop {
+// dropReasonOf returns why a peer's message must not reach local subscribers, or "" if it may.
+func dropReasonOf(m *bayeux.Message) dropReason {
 	switch {
 	case !bayeux.ValidChannel(m.Channel) || bayeux.IsWild(m.Channel):
 		return dropChannel

@@ -7,17 +7,17 @@ import (
 )
 
 func TestDropReason(t *testing.T) {
-	for channel, want := range map[string]Drop{
+	for channel, want := range map[string]dropReason{
 		"/chat": "", "/a/b/c": "", "/oort": "", "/oortx/y": "",
 		"/oort/cloud": dropCluster, "/oort/objects/x": dropCluster, "/seti/all": dropCluster,
 		"/service/oort": dropNotBroadcast, "/service/x": dropNotBroadcast, "/meta/connect": dropNotBroadcast,
 		"": dropChannel, "chat": dropChannel, "/a//b": dropChannel, "/a/*": dropChannel, "/**": dropChannel,
 	} {
-		if got := dropReason(&bayeux.Message{Channel: channel, Data: "1"}); got != want {
+		if got := dropReasonOf(&bayeux.Message{Channel: channel, Data: "1"}); got != want {
 			t.Errorf("%q: %q, want %q", channel, got, want)
 		}
 	}
-	if got := dropReason(&bayeux.Message{Channel: "/chat"}); got != dropNoData {
+	if got := dropReasonOf(&bayeux.Message{Channel: "/chat"}); got != dropNoData {
 		t.Errorf("without data: %q", got)
 	}
 }

@@ -51,7 +51,7 @@ func TestCheckHandshake(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(*handshakeExt)
-		want   Refusal
+		want   refusalReason
 	}{
 		{"as it should be", func(*handshakeExt) {}, ""},
 		{"under an alias", func(e *handshakeExt) { e.CometURL = "http://a.example/cometd" }, ""},

@@ -30,8 +30,8 @@ const (
 	Closed
 )
 
-// States lists all states, for metrics and tables.
-var States = []State{Dialing, Refused, Handshaken, Joining, Joined, Broken, Duplicate, Closed}
+// allStates lists all states, for metrics and tables.
+var allStates = []State{Dialing, Refused, Handshaken, Joining, Joined, Broken, Duplicate, Closed}
 
 func (s State) String() string {
 	switch s {

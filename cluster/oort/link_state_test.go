@@ -14,10 +14,10 @@ func TestNextState(t *testing.T) {
 		Duplicate:  {evEnded: Dialing, evStop: Closed},
 		Closed:     {},
 	}
-	if len(matrix) != len(States) {
-		t.Fatalf("%d states in the matrix, %d in all", len(matrix), len(States))
+	if len(matrix) != len(allStates) {
+		t.Fatalf("%d states in the matrix, %d in all", len(matrix), len(allStates))
 	}
-	for _, s := range States {
+	for _, s := range allStates {
 		for _, e := range allEvents {
 			want, ok := matrix[s][e]
 			if !ok {
@@ -32,7 +32,7 @@ func TestNextState(t *testing.T) {
 
 func TestStateNames(t *testing.T) {
 	seen := make(map[string]bool)
-	for _, s := range States {
+	for _, s := range allStates {
 		if seen[s.String()] {
 			t.Errorf("%q stands twice", s)
 		}

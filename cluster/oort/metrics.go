@@ -14,19 +14,19 @@ import (
 
 // counters are counts since New. The maps are fixed after construction.
 type counters struct {
-	refused  map[Refusal]*atomic.Uint64
-	dropped  map[Drop]*atomic.Uint64
+	refused  map[refusalReason]*atomic.Uint64
+	dropped  map[dropReason]*atomic.Uint64
 	received atomic.Uint64
 	denied   atomic.Uint64
 	late     atomic.Uint64
 }
 
 func (c *counters) init() {
-	c.refused = make(map[Refusal]*atomic.Uint64)
+	c.refused = make(map[refusalReason]*atomic.Uint64)
 	for _, r := range allRefusals {
 		c.refused[r] = new(atomic.Uint64)
 	}
-	c.dropped = make(map[Drop]*atomic.Uint64)
+	c.dropped = make(map[dropReason]*atomic.Uint64)
 	for _, d := range allDrops {
 		c.dropped[d] = new(atomic.Uint64)
 	}
@@ -121,7 +121,7 @@ func (col collector) Collect(ch chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, v *atomic.Uint64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v.Load()), labels...)
 	}
-	for _, s := range States {
+	for _, s := range allStates {
 		gauge(descLinks, states[s], s.String())
 	}
 	gauge(descPeers, peers)

@@ -22,13 +22,13 @@ const (
 )
 
 // deniedOutdated is no refusal: the cookie is that of an old upgrade, and the client is asked for its current one.
-const deniedOutdated Denial = "outdated"
+const deniedOutdated denialReason = "outdated"
 
 // deniedBlocked is counted as deniedUnavailable: a page has come in the backend's place.
-const deniedBlocked Denial = "blocked"
+const deniedBlocked denialReason = "blocked"
 
 // identifyByCookie asks the backend about the cookie of a handshake.
-func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
+func (p *Policy) identifyByCookie(m *comet.Message) (identity, denialReason) {
 	sent, current := m.HeadersSent()
 	login := p.cfg.Backend.LoginOf(m)
 	switch {
@@ -81,7 +81,7 @@ func (p *Policy) askBackend(op Operation, s *comet.Session, channel string, m *c
 }
 
 // retryDecision tells a client to repeat its handshake after a pause.
-func retryDecision(handshake *comet.Message, why Denial, pause time.Duration) comet.Decision {
+func retryDecision(handshake *comet.Message, why denialReason, pause time.Duration) comet.Decision {
 	advice := &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Interval: pause, Timeout: -1}
 	if bayeux.IsFaye(handshake.Message) {
 		// It tries again by itself. The advice to handshake would make it lose its first subscription.

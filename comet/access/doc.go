@@ -21,7 +21,7 @@
 // how a key is used, and "none" fits no key. In addition, exp, nbf, iss and aud must be valid. Tokens with a crit
 // header are refused, and iat is ignored.
 //
-//	event                                    what the client sees                     Denial
+//	event                                    what the client sees                     reason
 //	no token, and anonymous is not allowed   403::handshake_denied, advice none       missing
 //	an invalid token                         the same, even if anonymous is allowed   any other value
 //	the keys of a URL may be out of date     403:keys_pending:handshake_denied,       keys_pending

@@ -260,7 +260,7 @@ func TestProviders(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				verify := func(method jwt.SigningMethod, key any, kid string) (Claims, Denial) {
+				verify := func(method jwt.SigningMethod, key any, kid string) (Claims, denialReason) {
 					claims, _, why := p.verifier.Load().verify(sign(t, method, key, withClaims(c.claims), map[string]any{"kid": kid}))
 					return claims, why
 				}

@@ -133,7 +133,7 @@ func TestTwoSecretsWithKeyIDs(t *testing.T) {
 	for _, c := range []struct {
 		signer string
 		header map[string]any
-		want   Denial
+		want   denialReason
 	}{
 		{"old", nil, ""},
 		{"new", nil, ""},

@@ -15,7 +15,7 @@ import (
 const maxLogged = 200
 
 // logRefusedHandshake names the user only if the token's signature was good; claims is nil otherwise.
-func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims Claims, why Denial) {
+func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims Claims, why denialReason) {
 	p.refusals.Log(p.log, zap.WarnLevel, "handshake refused",
 		zap.String("reason", string(why)), p.userField(claims), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", m.RemoteAddr()))
 }
@@ -41,7 +41,7 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
 }
 
-func (p *Policy) logRefusedToken(s *comet.Session, why Denial) {
+func (p *Policy) logRefusedToken(s *comet.Session, why denialReason) {
 	p.denials.Log(p.log, zap.WarnLevel, "token renewal refused",
 		zap.String("reason", string(why)), p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()))
 }

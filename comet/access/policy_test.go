@@ -185,7 +185,7 @@ func TestWhereTokensAreFound(t *testing.T) {
 			g.visit(transport, inExt(`{"jwt":"`+good+`"}`), "").out()
 			g.visit(transport, inExt(`{"token":"`+bad+`"}`), "Bearer "+good).out() // what is said first counts
 		}
-		for why, want := range map[Denial]float64{deniedMissing: 6, deniedSignature: 2, deniedExpired: 0} {
+		for why, want := range map[denialReason]float64{deniedMissing: 6, deniedSignature: 2, deniedExpired: 0} {
 			if got := testutil.ToFloat64(g.policy.stats.denied.WithLabelValues(string(why))); got != want {
 				t.Errorf("%s: %v, want %v", why, got, want)
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // deniedOtherUser is a valid token for a session of somebody else, or of a visitor.
-const deniedOtherUser Denial = "other_user"
+const deniedOtherUser denialReason = "other_user"
 
 // Identify implements [comet.IdentityPolicy].
 func (p *Policy) Identify(s *comet.Session) (user string, ends time.Time) {
@@ -52,7 +52,7 @@ func (p *Policy) RenewToken(s *comet.Session, m *comet.Message, channels []strin
 }
 
 // identifyRenewal does not look at headers, which on a WebSocket are as old as its upgrade.
-func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, Denial) {
+func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, denialReason) {
 	v, token := p.verifier.Load(), p.findExtToken(m)
 	if v == nil || token == "" {
 		return identity{}, deniedMissing

@@ -96,7 +96,7 @@ func TestVerify(t *testing.T) {
 		file   []byte
 		change func(*Config)
 		token  string
-		want   Denial
+		want   denialReason
 	}{
 		{"RSA", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil), ""},
 		{"with the line break of a file", readPEM, rsaPublic, nil, bearer(jwt.SigningMethodRS256, rsaKey, nil) + "\r\n", ""},
