@@ -5,8 +5,8 @@ import {Reader} from './reader.mjs';
 import {asPosition, clean, namesCovering} from './wire.mjs';
 
 /**
- * An entry for each reader. Version 0.3 wrote no "ahead": there, each entry counts for all that overlap it, and one that is
- * "past" does nothing else.
+ * There is an entry for each reader. Browsers keep these for any length of time, so two forms that are not written must
+ * still be read: an entry without "ahead" counts for all that overlap it, and one that is "past" does nothing else.
  * @typedef {[string, {start: number, position: number, known: boolean, ahead?: Stretch[], past?: boolean, refused?: true}][]} Saved
  */
 

@@ -1,7 +1,7 @@
 // @ts-check
 'use strict';
 
-// Tests the promise to each callback, against a model of today's comet. e2e/resume runs it.
+// Tests the promise to each callback, against a model of a comet. e2e/resume runs it.
 
 const assert = require('node:assert/strict');
 const {settle} = require('./clock.js');
@@ -185,7 +185,7 @@ each(['faye'], "an extension's position is honoured once", async (project) => {
     assert.deepEqual(a.got, [12, 13]);
 });
 
-each(all, 'what version 0.3 has saved is continued, also under StrictMode', async (project) => {
+each(all, 'saved entries without "ahead" are continued, also under StrictMode', async (project) => {
     const storage = newStorage();
     storage.setItem(
         EXT,
@@ -199,6 +199,19 @@ each(all, 'what version 0.3 has saved is continued, also under StrictMode', asyn
     b.mount();
     await comet.run();
     assert.deepEqual([pattern.got, b.got], [[11, 14], [14]]);
+});
+
+each(all, 'what a saved entry has had ahead of its position does not come again, on any later page', async (project) => {
+    const storage = newStorage();
+    storage.setItem(EXT, '[["/a/*",{"start":10,"position":10,"known":true,"ahead":[{"name":"/a/b","start":11,"position":12}]}]]');
+    const first = await connected(project, {storage});
+    await first.follow('/other', 10); // This makes the page save all entries again.
+    await settle();
+    const {comet, component} = await start(project, {storage});
+    comet.publish('/a/c', '/a/b', '/a/b');
+    const pattern = component('/a/*');
+    await comet.run();
+    assert.deepEqual(pattern.got, [11, 13]);
 });
 
 each(all, 'each callback gets the log, whatever happens in whichever order', async (project, t) => {

@@ -13,7 +13,7 @@ const EXT = 'halley.resume';
 
 /** @typedef {(messages: object[]) => void} Answer */
 
-// Today's comets push messages and get their count. Released comets and CometD send batches ahead of a connect's reply.
+// Comets push messages and get their count. CometD sends batches ahead of a connect's reply.
 const PROTOCOLS = /** @type {const} */ (['count', 'batch']);
 
 /** @type {(typeof PROTOCOLS)[number]} That of the running test. */
