@@ -10,7 +10,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cut"
 	"github.com/halleycomet/halley/e2e/internal/judge"
 	"github.com/halleycomet/halley/e2e/internal/peer"
-	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 // device runs applications, and tells the ledger what their callbacks get. After a kill they start from what they have
@@ -57,9 +56,6 @@ func newDevices(s *site, l *ledger, random *rand.Rand, cometds []string, withBro
 	turn := random.IntN(12)
 	app := func(library, transport string) *application {
 		turn++
-		if library == "halley" && proc.Prebuilt != "" {
-			library = "node9" // a release's halley.js may have no connect
-		}
 		a := &application{Library: library, Transport: transport, Ack: random.IntN(2) == 0, link: cut.New(s.t, s.balancer.addr)}
 		a.Habit = []string{plain, staggered, effect}[turn%3]
 		a.Name, a.URL = fmt.Sprintf("%s-%s-%s-%d", library, transport, a.Habit, turn), "http://"+a.link.Addr()+cloud.Path

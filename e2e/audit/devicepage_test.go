@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/judge"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -42,11 +43,7 @@ func releasedScript(s *site) string {
 	if *scriptFile != "" || proc.Prebuilt != "" {
 		return fetchScript(s)
 	}
-	root, err := proc.Root()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return filepath.Join(root, "testdata", "released", "halley-0.8.0.js")
+	return releases.Last(s.t).Fixture("halley.js")
 }
 
 // page drives testdata/clients/audit/page.js, which describes the commands and reports. Each subscription has a callback.

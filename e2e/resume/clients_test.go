@@ -104,7 +104,7 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	s := newSite(t, []string{"--max-interval", "2m"}, nil)
 	var all []subscriber
 	var proxies []*cut.Proxy
-	for _, o := range withReleased() {
+	for _, o := range withReleased(t) {
 		p := cut.New(t, s.front.Listen)
 		o.URL, o.Resume = "http://"+p.Addr()+cloud.Path, true
 		all, proxies = append(all, subscribe(t, h, o, "/orders/**", "/chat/lobby")), append(proxies, p)
@@ -130,7 +130,7 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	}
 	l.publish("/orders/eu")
 	l.audit(all)
-	for _, c := range all[:len(withReleased())] { // jsforce needs a new session
+	for _, c := range all[:len(withReleased(t))] { // jsforce needs a new session
 		if n := c.Times("handshake"); n != 1 {
 			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
@@ -147,7 +147,7 @@ func gaps(t *testing.T, h *peer.Host) {
 	first := []string{"--durable-channels", durableChannels, "--store-dir", t.TempDir()}
 	m := start(first...)
 	b := c.StaticBalancer("balancer", []string{"http://" + addr})
-	all, l := subscribeAll(t, h, withReleased(), b.URL(), "/orders/**"), newLedger(t, m.URL())
+	all, l := subscribeAll(t, h, withReleased(t), b.URL(), "/orders/**"), newLedger(t, m.URL())
 	l.reaches(all, "/orders/eu")
 	m.Kill()
 	m = start(first...)

@@ -5,7 +5,6 @@ package resume
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -33,16 +32,17 @@ type listener struct {
 	reader  delivery.Reader
 }
 
-// startListeners starts so many listeners of each kind, and waits until they have subscribed at an address.
+// startListeners starts so many listeners of each kind, and waits until they have subscribed at an address. Half of them
+// have the last release's halley.js.
 func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 	peer.Need(t, "node9")
 	root, err := proc.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, script := range distinctScripts(t, root) {
+	for _, script := range []string{filepath.Join(root, "comet/js/halley.js"), releasedScript(t)} {
 		for _, transports := range slices.Repeat([][]string{{peer.WebSocket}, {peer.LongPolling}, {peer.WebSocket, peer.LongPolling}}, each) {
-			l := &listener{Script: filepath.Join(root, script), Transports: transports, network: cut.New(t, addr)}
+			l := &listener{Script: script, Transports: transports, network: cut.New(t, addr)}
 			l.URL, l.name = "http://"+l.network.Addr()+cloud.Path, fmt.Sprintf("listener %d (%s over %s)", len(all), script, transports)
 			l.reader.Name = l.name
 			l.start(t, root)
@@ -53,25 +53,6 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 		testenv.Until(t, proc.Patience, l.name+" has subscribed", func() bool { return l.reader.Sessions() > 0 })
 	}
 	return all
-}
-
-// distinctScripts returns today's client, and the latest released one that differs from it. A thorough run has all releases.
-func distinctScripts(t *testing.T, root string) (scripts []string) {
-	seen := map[string]bool{}
-	for _, script := range []string{
-		"comet/js/halley.js", "testdata/released/halley-0.8.0.js", "testdata/released/halley-0.7.0.js",
-		"testdata/released/halley-0.6.0.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js",
-	} {
-		text, err := os.ReadFile(filepath.Join(root, script))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !seen[string(text)] {
-			scripts = append(scripts, script)
-		}
-		seen[string(text)] = true
-	}
-	return scripts[:testenv.Rounds(2, len(scripts))]
 }
 
 // start gives the listener a process of its own. In a shared one, the messages of other listeners could keep the event

@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -38,13 +39,16 @@ func kindsWith(cometds ...string) (all []peer.Options) {
 		peer.Options{Project: "faye", Transport: peer.LongPolling})
 }
 
-// withReleased adds the last release's halley.js, which browsers have cached. That does not survive a lost subscribe.
-func withReleased() []peer.Options {
+// withReleased adds clients with the last release's halley.js, which browsers have cached.
+func withReleased(t *testing.T) []peer.Options {
+	script := releasedScript(t)
 	return append(kinds(),
-		peer.Options{Project: peer.JavaScript(), Transport: peer.WebSocket, Released: true},
-		peer.Options{Project: peer.JavaScript(), Transport: peer.LongPolling, Released: true},
-		peer.Options{Project: "faye", Transport: peer.WebSocket, Released: true})
+		peer.Options{Project: peer.JavaScript(), Transport: peer.WebSocket, Script: script},
+		peer.Options{Project: peer.JavaScript(), Transport: peer.LongPolling, Script: script},
+		peer.Options{Project: "faye", Transport: peer.WebSocket, Script: script})
 }
+
+func releasedScript(t *testing.T) string { return releases.Last(t).Fixture("halley.js") }
 
 // needLibraries installs all versions, because testdata/clients/resume/libraries.js loads them all.
 func needLibraries(t *testing.T) {

@@ -53,8 +53,8 @@ type Options struct {
 	Deflate bool
 	// Resume adds halley.js to a client in a browser or in a host of the project resume. It tells of gaps by events.
 	Resume bool
-	// Released makes that, in such a host, the halley.js of the last release.
-	Released bool
+	// Script is the path of the halley.js that such a host loads. By default, it loads this tree's.
+	Script string
 	// Authority is a PEM file with whom a client in Node trusts beside the known authorities, and one in Java instead
 	// of them.
 	Authority string

@@ -129,7 +129,7 @@ func (h *Host) Open(tb testing.TB, o Options) *Client {
 	})
 	c.tell(map[string]any{"cmd": "open", "library": cmp.Or(o.Library, o.Project), "url": o.URL, "transport": o.Transport,
 		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume,
-		"released": o.Released, "local": o.Local, "login": o.Login})
+		"script": o.Script, "local": o.Local, "login": o.Login})
 	return c
 }
 

@@ -8,8 +8,6 @@ const runner = require('../runner.cjs');
 
 /** @typedef {(event: string, fields: object) => void} Emit */
 
-const scripts = {current: '../../../comet/js', released: '../../released/halley.js'};
-
 /**
  * Drives jsforce as its manual says for durable streaming: a client with a Replay extension for its one channel.
  * @param {{url: string, transport: string}} opts @param {Emit} emit
@@ -48,13 +46,13 @@ function salesforce(opts, emit) {
 }
 
 load({cookies: runner.cookies()}).then((libraries) => {
-    /** @param {unknown} _ @param {{library: string, url: string, transport: string, released: boolean}} opts
+    /** @param {unknown} _ @param {{library: string, url: string, transport: string, script?: string}} opts
      * @param {Emit} emit */
     const drive = (_, opts, emit) => {
         if (opts.library === 'resume') {
             return salesforce(opts, emit);
         }
-        Object.assign(globalThis, {Halley: require(opts.released ? scripts.released : scripts.current)});
+        Object.assign(globalThis, {Halley: require(opts.script || '../../../comet/js')});
         const driver = opts.library === 'faye' ? require('../faye.cjs') : require('../cometd.cjs');
         return driver(libraries[opts.library], opts, emit);
     };
