@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,11 +17,20 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// releasedChart is the package of the chart that came with Halley 0.3.0.
-const releasedChart = "../../testdata/released/chart.tgz"
+// chartWithSecretInManifest is the chart of 0.3.0, which made the Secret a part of the release. A cluster that began with
+// that chart can still have such a Secret, whose keys Helm deletes as soon as a chart leaves it out.
+const chartWithSecretInManifest = "../../testdata/released/0.3.0/chart.tgz"
+
+// releasedChart returns the directory of the last release's chart.
+func releasedChart(t *testing.T) string {
+	t.Helper()
+	src, _ := releases.Last(t).MustCheckOut(t)
+	return filepath.Join(src, "deploy", "helm", "halley")
+}
 
 // controlPlane is how commands reach a cluster.
 type controlPlane struct {

@@ -16,13 +16,13 @@ func TestChartInKubernetes(t *testing.T) {
 	}
 	plane := startControlPlane(t)
 	for name, scenario := range map[string]func(*release){
-		"admission":     podsAreAdmitted,
-		"keys":          keysOutliveRevisions,
-		"scale":         upgradesKeepTheScale,
-		"autoscaler":    autoscalerTakesOver,
-		"volumes":       volumesGrow,
-		"released":      upgradeFromReleaseAndBack,
-		"released keys": releasedKeysLeaveTheManifest,
+		"admission":  podsAreAdmitted,
+		"keys":       keysOutliveRevisions,
+		"scale":      upgradesKeepTheScale,
+		"autoscaler": autoscalerTakesOver,
+		"volumes":    volumesGrow,
+		"released":   upgradeFromReleaseAndBack,
+		"manifest":   keysLeaveTheManifest,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, program := range []string{"helm", "helm3"} {
@@ -69,7 +69,7 @@ func keysOutliveRevisions(r *release) {
 	r.kubectl("delete", "secret", "halley")
 	r.upgrade(chart, "")
 	keys = r.keys()
-	r.upgrade(releasedChart, "existingSecret: halley")
+	r.upgrade(releasedChart(r.T), "existingSecret: halley")
 	r.rollBack(2)
 	r.wantKeys(keys)
 }
@@ -133,7 +133,7 @@ func volumesGrow(r *release) {
 
 func upgradeFromReleaseAndBack(r *release) {
 	specs := func() string { return r.get("deploy,statefulset,service").Get("items.#.spec").Raw }
-	r.upgrade(releasedChart, redundant)
+	r.upgrade(releasedChart(r.T), redundant)
 	keys, before := r.keys(), specs()
 	r.upgrade(chart, "", "--reuse-values") // which leaves out the defaults of new values
 	r.wantKeys(keys)
@@ -151,16 +151,23 @@ func upgradeFromReleaseAndBack(r *release) {
 	r.wantComets(5)
 }
 
-func releasedKeysLeaveTheManifest(r *release) {
-	r.upgrade(releasedChart, "")
-	r.followNotes(r.upgrade(chart, ""), "annotate")
+// keysLeaveTheManifest begins with a Secret in the manifest, which is still there after the upgrade to the last release.
+func keysLeaveTheManifest(r *release) {
+	r.upgrade(chartWithSecretInManifest, "")
+	r.upgrade(releasedChart(r.T), "")
+	keys := r.keys()
 	r.upgrade(chart, "")
-	keys := r.changeKey()
+	r.wantKeys(keys)
+	r.rollBack(2)
+	r.wantKeys(keys)
+	keys = r.changeKey()
+	r.upgrade(chart, "existingSecret: halley")
+	r.wantKeys(keys)
+
+	r.followNotes(r.upgrade(chart, ""), "annotate")
+	r.upgrade(chart, "") // Revision 7 is the first without the Secret.
+	keys = r.changeKey()
 	r.upgrade(chart, "api: true")
-	r.rollBack(3)
-	r.wantKeys(keys)
-	r.upgrade(releasedChart, "existingSecret: halley") // the way back that keeps a changed key
-	r.wantKeys(keys)
-	r.rollBack(3)
+	r.rollBack(7)
 	r.wantKeys(keys)
 }

@@ -3,10 +3,9 @@
 // Package deploy tests what is in deploy/: the Helm chart, the units for systemd, the alerts and the dashboard.
 //
 //   - Chart, its objects: Helm 3 and 4 install, upgrade and roll it back in a real control plane without nodes, also
-//     from and to the released chart (kube_test.go). Not tested are evictions and
-//     the PodMonitor.
-//   - Chart, on real pods: a node in private namespaces runs an install, an upgrade, rollouts and the balancer alone
-//     (pods_linux_test.go). It is one node, so nothing crosses between machines.
+//     from and to the last release's chart (kube_upgrade_test.go). Not tested are evictions and the PodMonitor.
+//   - Chart, on real pods: a node in private namespaces runs an install, an upgrade from the last release, rollouts and
+//     the balancer alone (pods_linux_test.go). It is one node, so nothing crosses between machines.
 //   - Chart, its pods without Kubernetes: they run as processes with their own commands, variables, user, addresses and a read-only root
 //     (cluster_linux_test.go). Three rolling restarts change the keys under comet chaos --resume, which misses nothing.
 //   - Units: systemd-analyze verifies them, and their commands start, stop and fail with the test's NOTIFY_SOCKET.

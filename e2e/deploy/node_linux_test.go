@@ -16,15 +16,17 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const (
-	nodeScript = "testdata/node"
-	podImage   = "localhost/halley:test"
+	nodeScript    = "testdata/node"
+	podImage      = "localhost/halley:test"
+	releasedImage = "localhost/halley:released"
 )
 
-// startNode runs a Kubernetes cluster of one node, which has an image of this tree.
+// startNode runs a Kubernetes cluster of one node, which has images of this tree and of the last release.
 func startNode(t *testing.T) controlPlane {
 	for _, tool := range []string{"pods", "kubernetes", "helm", "openssl", "netns"} {
 		testenv.Need(t, tool)
@@ -51,25 +53,40 @@ func startNode(t *testing.T) controlPlane {
 	return controlPlane{home: home, enter: []string{"nsenter", "--net=" + network}, network: network}
 }
 
-// writeImages writes an archive as docker save does, with Halley's image and the one for the sandboxes of pods.
+// writeImages writes an archive as docker save does. This tree's image also serves for the sandboxes of pods.
 func writeImages(t *testing.T, path string) {
+	released, _ := releases.Last(t).MustCheckOut(t)
+	files := map[string]string{}
+	addImage := func(name, layer, tags string) (manifest string) {
+		files[name+".tar"] = layer
+		files[name+".json"] = fmt.Sprintf(`{"os":"linux","architecture":%q,"config":{"User":"65532:65532","Cmd":["/pause"]},`+
+			`"rootfs":{"type":"layers","diff_ids":["sha256:%x"]}}`, runtime.GOARCH, sha256.Sum256([]byte(layer)))
+		return fmt.Sprintf(`{"Config":"%[1]s.json","Layers":["%[1]s.tar"],"RepoTags":[%[2]s]}`, name, tags)
+	}
+	manifests := []string{
+		addImage("tree", layerOf(t, "../..", "cmd/balancer", "cmd/comet", "e2e/deploy/testdata/pause"), `"`+podImage+`","localhost/pause:test"`),
+		addImage("released", layerOf(t, released, "cmd/balancer", "cmd/comet"), `"`+releasedImage+`"`),
+	}
+	files["manifest.json"] = "[" + strings.Join(manifests, ",") + "]"
+	must(t, os.WriteFile(path, []byte(archiveOf(t, files)), 0o644))
+}
+
+// layerOf compiles programs of a source tree without cgo, because the images have no C library, and returns their archive.
+func layerOf(t *testing.T, tree string, packages ...string) string {
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-buildvcs=false", "-o", dir, "../../cmd/balancer", "../../cmd/comet", "./testdata/pause")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-buildvcs=false", "-o", dir)
+	for _, name := range packages {
+		build.Args = append(build.Args, "./"+name)
+	}
+	build.Dir, build.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	programs := map[string]string{}
-	for _, name := range []string{"balancer", "comet", "pause"} {
-		programs[name] = read(t, filepath.Join(dir, name))
+	for _, name := range packages {
+		programs[filepath.Base(name)] = read(t, filepath.Join(dir, filepath.Base(name)))
 	}
-	layer := archiveOf(t, programs)
-	must(t, os.WriteFile(path, []byte(archiveOf(t, map[string]string{
-		"layer.tar": layer,
-		"config.json": fmt.Sprintf(`{"os":"linux","architecture":%q,"config":{"User":"65532:65532","Cmd":["/pause"]},`+
-			`"rootfs":{"type":"layers","diff_ids":["sha256:%x"]}}`, runtime.GOARCH, sha256.Sum256([]byte(layer))),
-		"manifest.json": fmt.Sprintf(`[{"Config":"config.json","Layers":["layer.tar"],"RepoTags":[%q,"localhost/pause:test"]}]`, podImage),
-	})), 0o644))
+	return archiveOf(t, programs)
 }
 
 func archiveOf(t *testing.T, files map[string]string) string {

@@ -29,7 +29,7 @@ func TestRealPods(t *testing.T) {
 	node := startNode(t)
 	t.Run("first install and rollouts", func(t *testing.T) { installAndRollOut(onRealPods(t, node)) })
 	t.Run("comets and balancers at once", func(t *testing.T) { upgradeLosesNothing(onRealPods(t, node)) })
-	t.Run("upgrade from the released chart", func(t *testing.T) { upgradeKeepsMessages(onRealPods(t, node)) })
+	t.Run("upgrade from the last release", func(t *testing.T) { upgradeKeepsMessages(onRealPods(t, node)) })
 	t.Run("a long stop delay", func(t *testing.T) { stopDelayServesANodePort(onRealPods(t, node)) })
 	t.Run("the balancer alone", func(t *testing.T) { frontOtherServers(onRealPods(t, node)) })
 }
@@ -100,20 +100,17 @@ func installAndRollOut(r *release) {
 	r.rollOut("deploy/halley-balancer", 40*time.Second, "silence<3s, hit>0", "--resume")
 }
 
+// upgradeKeepsMessages replaces the last release's chart and image with this tree's, so all pods roll at once.
 func upgradeKeepsMessages(r *release) {
 	volumes := func() string { return r.get("pvc").Get("items.#.metadata.uid").Raw }
-	r.install(releasedChart, durableValues)
-	proc.Until(r.T, 3*proc.Patience, "the released chart to take a message", func() error {
-		_, err := r.runAt(proc.Program(r.T, "comet"), "pub", r.url(), "/orders", `"before the upgrade"`)
-		return err
-	})
+	r.upgrade(releasedChart(r.T), durableValues, "--set=image="+releasedImage, "--wait")
+	r.comet("pub", "--api", r.url(), "/orders", `"before the upgrade"`)
 	keys, before := r.keys(), volumes()
-	upgrade := fmt.Sprintf("helm --namespace %s upgrade halley %s --reuse-values --wait", r.namespace, chart)
+	upgrade := fmt.Sprintf("helm --namespace %s upgrade halley %s --reuse-values --set=image=%s --wait", r.namespace, chart, podImage)
 	report := r.comet("chaos", r.url(), "--resume", "--clients=40", "--rate=40", "--rooms=4", "--duration=70s", "--at", "2s", upgrade,
-		"--expect", nothingLost+", silence<35s, hit>0")
+		"--expect", nothingLost+", silence<10s, hit>0")
 	headline, _, _ := strings.Cut(report, "\n")
 	r.Log(headline)
-	r.get("service/halley-store-2")
 	r.wantKeys(keys)
 	r.wantText(volumes(), before)
 	history := r.must(r.runAt("curl", "-fsS", "-H", "Authorization: Bearer "+keys["HALLEY_API_TOKEN"],

@@ -3,29 +3,26 @@
 package docker
 
 import (
+	"maps"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/releases"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// installRelease makes a clone of 0.3.0 with its .env.
-const installRelease = `
-git -C "$REPOSITORY" archive a0430c06 | tar -x
-eval "$(grep -o '(echo HALLEY_CLUSTER_KEY=.*> .env' docs/deploy.md)"
-`
-
 // buildImage compiles outside Docker, since the builder has only today's modules, and follows the Dockerfile from there.
 const buildImage = `
-mkdir -p image/empty
+mkdir -p image/out
+touch image/out/THIRD-PARTY-NOTICES.txt
 CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o image/out/ ./cmd/balancer ./cmd/comet
 sed -n '/ca-certificates/d; s/--from=build //; /^FROM scratch/,$p' Dockerfile >image/Dockerfile
 docker build --tag "$HALLEY_IMAGE" image
 `
 
-// A cluster of the last release keeps its .env and its messages, with version 1 of Compose if the machine has that.
+// A cluster of the last release keeps its .env, its keys and its messages, with version 1 of Compose if the machine has that.
 func TestComposeUpgrade(t *testing.T) {
 	testenv.Need(t, "docker")
 	proc.ChangesInterfaces(t)
@@ -35,13 +32,15 @@ func TestComposeUpgrade(t *testing.T) {
 	}
 	p := newProject(t, words)
 	t.Log(p.shell(strings.Join(words, " ") + " version --short"))
-	p.shell(installRelease + buildImage)
+	src, _ := releases.Last(t).MustCheckOut(t)
+	p.shell("cp -R '" + src + "'/. ." + buildImage)
 	released := docker(t, "images", "--quiet", p.image)
 	port := testenv.Port(t)
-	p.shell("sed -i 's/PORT=9090/PORT=" + port + "/' .env")
+	p.shell("echo HALLEY_ADMIN_PORT=" + port + " >.env")
 	p.up()
 	p.awaitHealth()
 	p.publishLine(t)
+	keys := p.checkKeys()
 
 	up := func(step string, args ...string) {
 		t.Log(step)
@@ -56,18 +55,16 @@ func TestComposeUpgrade(t *testing.T) {
 	p.shell(buildImage)
 	up("today's image")
 	docker(t, "rmi", released)
-	token := findInFile(t, p.dir+"/.env", `HALLEY_ADMIN_TOKEN=(\w+)`)
-	if got := p.checkAdmin(); got != token || p.adminAddr() != "127.0.0.1:"+port {
-		t.Errorf("the operator's page is at %s with %s, but .env has %s and %s", p.adminAddr(), got, port, token)
+	if got := p.checkKeys(); !maps.Equal(got, keys) {
+		t.Errorf("the keys after the upgrade: got %v, want %v", got, keys)
+	}
+	if got, want := p.adminAddr(), "127.0.0.1:"+port; got != want {
+		t.Errorf("the admin dashboard's address: got %s, want %s as in .env", got, want)
 	}
 
-	p.shell("sed -i /ADMIN/d .env")
-	up("a .env of 0.1.0, which has no admin token")
-	if p.checkAdmin() == token {
-		t.Error("the removed token is still in use")
+	p.shell("for key in CLUSTER_KEY OORT_SECRET ADMIN_TOKEN; do echo HALLEY_$key=$(head -c 32 /dev/urandom | base64); done >>.env")
+	up("keys in .env, which win over those in the volumes")
+	if got, want := p.checkAdmin(), findInFile(t, p.dir+"/.env", `HALLEY_ADMIN_TOKEN=(\S+)`); got != want {
+		t.Errorf("the admin token: got %s, want %s as in .env", got, want)
 	}
-
-	p.shell("rm .env")
-	up("no .env")
-	p.checkKeys()
 }
