@@ -156,6 +156,9 @@ func readLines(ctx context.Context, input io.Reader, lines chan<- line) {
 }
 
 func parseLine(text string) (channel string, data bayeux.RawJSON, err error) {
+	if strings.ContainsRune(text, 0) {
+		return "", "", cli.Usagef("the line contains a zero byte, so the input is UTF-16, UTF-32 or not text; save it as UTF-8")
+	}
 	end := strings.IndexAny(text, " \t")
 	if end < 0 || text[0] != '/' {
 		return "", "", cli.Usagef(`write a channel, a space and JSON, as in /chat/demo {"text":"hello"}`)

@@ -143,3 +143,10 @@ func TestPubWaitsOnceForAServerThatIsGone(t *testing.T) {
 		}
 	})
 }
+
+func TestLineInUTF16WithoutAMarkIsRefused(t *testing.T) {
+	t.Parallel()
+	if _, _, err := parseLine("/\x00a\x00 \x001\x00"); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("got %v, want the advice to save it as UTF-8", err)
+	}
+}

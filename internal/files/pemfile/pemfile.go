@@ -11,7 +11,6 @@ package pemfile
 import (
 	"encoding/asn1"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -97,7 +96,7 @@ func (p *parser) readLine(line string) error {
 func (p *parser) readText(text string) error {
 	switch {
 	case p.open == nil && strings.ContainsRune(text, 0):
-		return errors.New("contains binary data, such as DER, PKCS #12 (PFX) or a part in UTF-16; convert it to PEM")
+		return fmt.Errorf("line %d: contains binary data, such as DER, PKCS #12 (PFX) or UTF-16; convert it to PEM, and save it as UTF-8", p.line)
 	case p.open == nil && brokenBlock.MatchString(text):
 		return fmt.Errorf("line %d: the BEGIN or END line of a PEM block is damaged or missing", p.line)
 	case p.open == nil:

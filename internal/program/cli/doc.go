@@ -20,7 +20,7 @@
 // Keys of the file may also be spelled as in CometD: maxInterval for max-interval,
 // ws.idleTimeout for ws-idle-timeout.
 //
-// Files may be in UTF-16 or begin with a byte order mark (see package charset). The words of a
+// Files are in UTF-8, or in UTF-16 with a byte order mark (see package charset). The words of a
 // choice are not case-sensitive.
 //
 // Secrets are set only by environment variables: HALLEY_OORT_SECRET holds the secret, or

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/halleycomet/halley/internal/files/filewatch"
 )
 
 // Ports are the addresses that a program is bound to. The port file has them as lines
@@ -107,7 +109,7 @@ func (p Ports) fileContent() []byte {
 
 // ReadPorts reads a port file. If it does not exist, the error is fs.ErrNotExist.
 func ReadPorts(path string) (Ports, error) {
-	data, err := os.ReadFile(path)
+	data, err := filewatch.ReadBytes(path)
 	if err != nil {
 		return Ports{}, portFileError(path, err)
 	}
