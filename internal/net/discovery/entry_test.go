@@ -142,3 +142,13 @@ func FuzzParseFile(f *testing.F) {
 		}
 	})
 }
+
+func TestMistakesInAFileAreLimited(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"a\n", "- a\n"} {
+		_, err := parseFile([]byte(strings.Repeat(line, 1000)))
+		if err == nil || strings.Count(err.Error(), "\n")+1 != maxMistakes {
+			t.Errorf("%q: got %.200v, want %d mistakes", line, err, maxMistakes)
+		}
+	}
+}

@@ -71,11 +71,17 @@ func isSequence(data []byte) bool {
 	return false
 }
 
+// maxMistakes ends the reading of a file, since the errors for millions of lines would exhaust the memory.
+const maxMistakes = 100
+
 func parseLines(data []byte) (list []Entry, warnings []error, err error) {
 	var g entryList
 	var errs []error
 	n := 0
 	for line := range strings.Lines(string(data)) {
+		if len(errs) == maxMistakes {
+			break
+		}
 		n++
 		line, comment, _ := strings.Cut(line, "#")
 		if strings.Contains(strings.TrimSpace(comment), "\r") {
@@ -101,6 +107,9 @@ func parseSequence(data []byte) (list []Entry, warnings []error, err error) {
 	var g entryList
 	var errs []error
 	for i, item := range items {
+		if len(errs) == maxMistakes {
+			break
+		}
 		text, err := item.text, error(nil)
 		switch {
 		case item.fields != nil:
