@@ -41,7 +41,7 @@ func (r *requestRecord) accessLogEntry(of describer) accesslog.Entry {
 
 func (rq *request) describe(f *accesslog.Request) {
 	describeCtx(rq.ctx, f)
-	f.Client = rq.IP
+	f.Client, f.IsForEndpoint = rq.IP, rq.Endpoint
 	if rq.head.IDHeader != "" {
 		f.ID = rq.head.ID.Bytes()
 	}

@@ -138,7 +138,7 @@ func TestToolsFail(t *testing.T) {
 		server := lone(t)
 		closed := "http://" + testenv.Addr(t) + "/cometd"
 		old := testenv.Serve(t, http.RedirectHandler("/new?x=1", http.StatusPermanentRedirect))
-		moved := []string{old.URL + "/cometd redirects to " + old.URL + "/new?x=1; use that URL"}
+		moved := []string{old.URL + "/cometd redirects to " + old.URL + "/new?x=xxxxx; use that URL"}
 		for _, c := range []struct {
 			name   string
 			args   []string

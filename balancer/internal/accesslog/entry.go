@@ -28,6 +28,7 @@ type Request struct {
 	Proto, Host        []byte
 	Agent, Referer, ID []byte
 	TLS                uint16 // crypto/tls's number of the version; 0 without TLS
+	IsForEndpoint      bool   // it is for a Bayeux endpoint, even if it has no message, as a preflight
 }
 
 // Clone returns a copy that outlives the request's buffers, with each text cut to maxText bytes.

@@ -1,4 +1,4 @@
-// Package redact hides the credentials of URLs in what is printed: passwords, the values of parameters such as access_token,
+// Package redact hides the credentials of URLs in what is printed: passwords, the values of parameters,
 // and clientIds. Unlike [net/url.URL.Redacted], it also works on URLs that do not parse, which are the ones that errors quote.
 //
 // The package has no goroutines, no locks and no state.
@@ -26,7 +26,7 @@ var portAndPath = regexp.MustCompile(`^[0-9]+[/?#]`)
 // punctuation of the sentence around it.
 var fromFirstSlash = regexp.MustCompile(`/[^\s"\\]*[^\s"'\\:,;.)\]>]`)
 
-// Text hides the password and the secret [Parameters] of each URL in text.
+// Text hides the password and the values of the [Parameters] of each URL in text.
 func Text(text string) string {
 	text = hidePasswords(text)
 	if !strings.Contains(text, "=") {
@@ -35,7 +35,7 @@ func Text(text string) string {
 	return fromFirstSlash.ReplaceAllStringFunc(text, hideParameters)
 }
 
-// URL hides the password and the secret [Parameters] in what was given as one URL, even if it lacks the scheme or has spaces.
+// URL hides the password and the values of the [Parameters] in what was given as one URL, even if it lacks the scheme or has spaces.
 func URL(raw string) string { return hideParameters(hidePassword(raw)) }
 
 func hideParameters(url string) string { return string(Parameters([]byte(url))) }

@@ -51,15 +51,15 @@ func TestTextHidesThePasswordOfAURLWithoutScheme(t *testing.T) {
 	}
 }
 
-func TestTextHidesSecretParameters(t *testing.T) {
+func TestTextHidesTheValuesOfParameters(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		`node client.js 'http://a/cometd?v=1&access_token=sesame' 3`:       `node client.js 'http://a/cometd?v=1&access_token=xxxxx' 3`,
+		`node client.js 'http://a/cometd?v=1&access_token=sesame' 3`:       `node client.js 'http://a/cometd?v=xxxxx&access_token=xxxxx' 3`,
 		`{"error":"Post \"http://k:s@a/?token=sesame\": EOF"}`:             `{"error":"Post \"http://k:xxxxx@a/?token=xxxxx\": EOF"}`,
 		`ws://a/?jwt=a.b.c: refused (see http://b/?token=sesame).`:         `ws://a/?jwt=xxxxx: refused (see http://b/?token=xxxxx).`,
 		`{"url":"http://a/?token=sesame","n":1} http://a/?token=sesame, b`: `{"url":"http://a/?token=xxxxx","n":1} http://a/?token=xxxxx, b`,
-		`HTTP status 404: Cannot POST /cometd?q=it's&token=sesame`:         `HTTP status 404: Cannot POST /cometd?q=it's&token=xxxxx`,
-		`http://a/?page=2 has no token=here`:                               `http://a/?page=2 has no token=here`,
+		`HTTP status 404: Cannot POST /cometd?q=it's&token=sesame`:         `HTTP status 404: Cannot POST /cometd?q=xxxxx&token=xxxxx`,
+		`http://a/?page=2 has no token=here`:                               `http://a/?page=xxxxx has no token=here`,
 	} {
 		if got := Text(text); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
