@@ -408,7 +408,7 @@ func TestCheckWarnsOfAPlainPortBesideClientCertificates(t *testing.T) {
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().AddDate(1, 0, 0))
 	const twoPorts = "tls-listen: 127.0.0.1:8443\n"
 	clientCA := fmt.Sprintf("tls-client-ca: %q\n", authority.File)
-	for more, warns := range map[string]bool{
+	for more, isRefused := range map[string]bool{
 		clientCA + twoPorts:                                true,
 		clientCA + twoPorts + "redirect-https: 443\n":      false,
 		clientCA + twoPorts + "tls-client-cert: request\n": false,
@@ -422,8 +422,8 @@ func TestCheckWarnsOfAPlainPortBesideClientCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		status, _, said := runProgram(t, nil, "config", "--check", settings)
-		if status != 0 || strings.Contains(said, "does not protect the plain port") != warns {
-			t.Errorf("%q: status %d and %q, want 0 and a warning: %v", more, status, said, warns)
+		if (status != 0) != isRefused || strings.Contains(said, "does not protect the plain port") != isRefused {
+			t.Errorf("%q: status %d and %q, want a refusal: %v", more, status, said, isRefused)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -55,29 +54,34 @@ func TestAdminSocketNeedsATokenWhateverTheSettingSays(t *testing.T) {
 	}
 }
 
-func TestWarnsIfASocketExposesALoopbackSetting(t *testing.T) {
+func TestRefusesASocketThatExposesALoopbackSetting(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		flags, socket string
-		warnings      int
+		refusals      int
 	}{
 		{"--listen 127.0.0.1:8080", "::", 1},
+		{"--listen 0.0.0.0:8080 --tls-listen localhost:8443", "::", 1},
+		{"--listen 127.0.0.1:8080 --tls-listen 127.0.0.1:8443", "192.0.2.1", 2},
 		{"--listen 127.0.0.1:8080", "127.0.0.1", 0},
 		{"--listen 0.0.0.0:8080", "::", 0},
 		{"", "::", 0}, // as in the package's balancer.yaml
 	} {
-		core, logs := observer.New(zap.WarnLevel)
 		socket := &givenSocket{addr: &net.TCPAddr{IP: net.ParseIP(c.socket), Port: 80}}
 		program := cli.Program{Name: "test", Commands: []cli.Command{{Name: "serve", Declare: func(source *cli.Settings) cli.Action {
 			s := Declare(source, "127.0.0.1:8080", "a", Usage{})
+			source.String(&s.TLSListen, "tls-listen", "ADDRESS", "Where to serve TLS.")
 			return cli.Action{Run: func(ctx context.Context, _ cli.Call) error {
-				return s.Announce(ctx, Listeners{Listen: socket}, nil, zap.New(core))
+				_, err := s.Bind(ctx, func(_, _ string) (net.Listener, error) { return socket, nil })
+				return err
 			}}
 		}}}}
+		var said strings.Builder
 		noEnv := func(string) (string, bool) { return "", false }
-		status := program.Run(t.Context(), cli.Call{Args: strings.Fields("serve " + c.flags), LookupEnv: noEnv, Stdout: io.Discard, Stderr: t.Output()})
-		if status != 0 || logs.Len() != c.warnings {
-			t.Errorf("%+v: status %d, warnings %v", c, status, logs.All())
+		status := program.Run(t.Context(), cli.Call{Args: strings.Fields("serve " + c.flags), LookupEnv: noEnv, Stdout: io.Discard, Stderr: &said})
+		wantStatus := 2 * min(c.refusals, 1)
+		if status != wantStatus || strings.Count(said.String(), "ListenStream=") != c.refusals {
+			t.Errorf("%+v: got the status %d and %q, want %d", c, status, said.String(), wantStatus)
 		}
 	}
 }
