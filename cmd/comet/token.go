@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,8 +87,9 @@ func (f *tokenFlags) claimsFor(user string, now time.Time) access.Claims {
 	if f.keys.Issuer != "" {
 		claims["iss"] = f.keys.Issuer
 	}
-	if len(f.keys.Audience) > 0 {
-		claims["aud"] = f.keys.Audience
+	// A comet's settings have none for tokens without an audience.
+	if audiences := slices.DeleteFunc(slices.Clone(f.keys.Audience), func(name string) bool { return name == "none" }); len(audiences) > 0 {
+		claims["aud"] = audiences
 	}
 	for _, claim := range f.claims {
 		name, value, _ := strings.Cut(claim, "=")

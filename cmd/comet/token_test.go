@@ -25,11 +25,12 @@ func tokenFor(t *testing.T, args ...string) []string {
 func TestTokenTriesTheRules(t *testing.T) {
 	t.Parallel()
 	keySet := fmt.Sprintf(`{"keys":[{"kty":"oct","kid":"k1","k":%q}]}`, base64.RawURLEncoding.EncodeToString([]byte(jwtSecret)))
+	audiences := map[string]string{"--jwt-secret-file": "chat", "--jwt-jwks-file": "none"}
 	for flag, content := range map[string]string{"--jwt-secret-file": jwtSecret + "\r\n", "--jwt-jwks-file": keySet} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
-				shared := []string{flag, written(t, "key", content), "--jwt-issuer", "us", "--jwt-audience", "chat"}
+				shared := []string{flag, written(t, "key", content), "--jwt-issuer", "us", "--jwt-audience", audiences[flag]}
 				rules := written(t, "rules.yaml", `rules: [{channel: "/user/{sub}", allow: [publish], claims: [{name: team, equals: red}]}]`)
 				url := "http://" + lone(t, append([]string{"--rules-file", rules}, shared...)...).Listen + "/cometd"
 				red, blue := tokenFor(t, append(shared, "--claim", "team=red", "ann")...), tokenFor(t, append(shared, "--claim", "team=blue", "ann")...)

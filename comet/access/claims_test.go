@@ -147,21 +147,26 @@ func TestRulesNameClaimsWithEscapedDots(t *testing.T) {
 	}
 }
 
-func TestContainsMatchesAWordOrTheWholeString(t *testing.T) {
+func TestContainsSplitsOnlyScopesIntoWords(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		claim, contains string
-		want            bool
+		name, claim, contains string
+		want                  bool
 	}{
-		{"Billing Admin", "Billing Admin", true},
-		{"Billing Admin", "Admin", true},
-		{"Billing Admin", "Bill", false},
-		{"Chief Billing Admin", "Billing Admin", false},
-		{"", "", false},
-		{"Admin", "", false},
+		{"role", "Billing Admin", "Billing Admin", true},
+		{"role", "Billing Admin", "Admin", false},
+		{"role", "Chief Billing Admin", "Billing Admin", false},
+		{"telescope", "read write", "write", false},
+		{"scope", "read write", "write", true},
+		{"scopes", "read write", "read", true},
+		{"scp", "read write", "read", true},
+		{"https://shop.example/scope", "read write", "write", true},
+		{"scope", "read write", "writ", false},
+		{"scope", "", "", false},
+		{"role", "Admin", "", false},
 	} {
-		if got := (Condition{Name: "role", Contains: c.contains}).holds(Claims{"role": c.claim}); got != c.want {
-			t.Errorf("%q contains %q: %v, want %v", c.claim, c.contains, got, c.want)
+		if got := (Condition{Name: c.name, Contains: c.contains}).holds(Claims{c.name: c.claim}); got != c.want {
+			t.Errorf("%s %q contains %q: %v, want %v", c.name, c.claim, c.contains, got, c.want)
 		}
 	}
 }

@@ -43,7 +43,7 @@
 // everything is allowed. [Rules.Decide] makes the whole decision. To subscribe to a pattern, a client needs a rule that
 // covers all of it. Creating a channel needs a permission of its own only if some rule in the file lists create;
 // otherwise, every client that may subscribe or publish may also create the channel. Rules apply when a client
-// subscribes or publishes, so changed rules end no subscription before its session gets a new token.
+// subscribes or publishes, and when they change; see "Files".
 //
 // Rules do not apply to other comets of the cloud, to local sessions, or to what the program itself
 // publishes.
@@ -71,12 +71,15 @@
 // The files with keys and rules are checked for changes every 5 s. If a changed file is invalid, its
 // former content stays in use, and the failure is logged and counted (package filewatch).
 //
+// A change applies to new operations at once. When the next check confirms it, it ends the subscriptions that the rules now
+// deny, and the sessions whose tokens no key verifies. If a subscription now needs the backend's consent, its session ends.
+//
 // # Keys from a URL
 //
 // Run fetches them at its start, every 5 minutes, and when no key verifies a token, but always 10 s after the last
 // fetch at the earliest. No handshake waits for that. A token that no key verifies is refused for good only after a
 // fetch that began later than the token first came. While the provider does not answer with a key set, the keys in use
-// stay. Redirects are not followed, and secrets in the set are skipped.
+// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. Redirects are not followed, and secrets in the set are skipped.
 //
 // # Goroutines and locks
 //

@@ -42,7 +42,9 @@ func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 func guardByURL(t *testing.T, body string) (*guarded, *issuer) {
 	i := new(issuer)
 	i.body.Store(body)
-	g := guard(t, func(c *Config) { c.JWKSFile = "https://me:hush@login.example/hush?key=hush" },
+	g := guard(t, func(c *Config) {
+		c.JWKSFile, c.Audience = "https://me:hush@login.example/hush?key=hush", []string{noAudience}
+	},
 		func(p *Policy) { p.provider.transport = i })
 	synctest.Wait()
 	return g, i
@@ -172,7 +174,7 @@ func TestKeyURLs(t *testing.T) {
 		"http://localhost@login.example/hush": false, "ftp://localhost/hush": false, "https:///hush": false, "https://me:hush/x@y/": false,
 	} {
 		cfg := DefaultConfig()
-		cfg.JWKSFile = address
+		cfg.JWKSFile, cfg.Audience = address, []string{noAudience}
 		if err := cfg.Validate(); (err == nil) != want || strings.Contains(fmt.Sprint(err), "hush") {
 			t.Errorf("%s: %v", address, err)
 		}
@@ -183,6 +185,7 @@ func TestKeyURLs(t *testing.T) {
 func fetchOnce(t *testing.T, cfg Config, server *httptest.Server, path string, trust bool) (*Policy, error) {
 	t.Helper()
 	cfg.JWKSFile = strings.Replace(server.URL, "://", "://me:hush@", 1) + path + "?key=hush"
+	cfg.Audience = append(cfg.Audience, noAudience)
 	p, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ const (
 	Moved        EndReason = "moved"                // the session goes on at another comet
 	QueueFull    EndReason = "queue_full"           // the client read more slowly than messages arrived
 	TokenExpired EndReason = "token_expired"        // the client did not renew its token in time
+	KeyRemoved   EndReason = "key_removed"          // the key that had signed its token was removed
 	LoginExpired EndReason = "login_expired"        // the lifetime that the backend gave to a cookie was over
 	LoggedOut    EndReason = "logged_out"           // the backend ended the user's sessions
 	Revoked      EndReason = "subscription_revoked" // a subscription was withdrawn, and the client could not be told otherwise
