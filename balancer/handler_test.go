@@ -73,6 +73,7 @@ func TestJSONPObeysOrigins(t *testing.T) {
 			{"/cometd" + query, "Sec-Fetch-Site: same-origin", 200},
 			{"/cometd/handshake" + query, "Referer: https://other.example/chat", 403},
 			{"/cometd" + query, "Sec-Fetch-Site: cross-site", 403},
+			{"/cometd" + query, "Accept: */*", 403},
 			{"/cometd/client.js", "Referer: https://other.example/chat", 200}, // where Faye serves its client
 			{"/page", "Referer: https://other.example/chat", 200},
 		} {

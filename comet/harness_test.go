@@ -211,6 +211,7 @@ func (f *fixture) try(method, path, body string, headers ...string) (response, e
 	req.SetRequestURI("http://comet.example" + path)
 	req.Header.SetMethod(method)
 	req.Header.SetContentType("application/json")
+	req.Header.SetReferer("http://comet.example/") // JSONP needs it.
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Set(name, value)

@@ -446,24 +446,39 @@ func TestOverNetHTTPScript(t *testing.T) { TestScript(t) }
 
 func TestJSONPObeysOrigins(t *testing.T) {
 	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		f := start(t, func(c *Config) { c.Origins = []string{"https://app.example"} })
-		path := "/cometd/handshake?jsonp=cb&message=" + url.QueryEscape(`[{"channel":"/meta/handshake"}]`)
-		for header, want := range map[string]int{
-			"Referer: https://app.example/chat":   200,
-			"Referer: http://comet.example/chat":  200,
-			"Sec-Fetch-Site: same-origin":         200,
-			"Referer: https://other.example/chat": 403,
-			"Sec-Fetch-Site: cross-site":          403,
-		} {
-			if r := f.request("GET", path, "", header); r.status != want {
-				t.Errorf("%s: status %d, want %d", header, r.status, want)
-			}
-		}
-		if sessions, refused := f.Sessions(), f.refusals(refusedOrigin); sessions != 3 || refused != 2 {
-			t.Errorf("%d sessions, %v refusals", sessions, refused)
-		}
-	})
+	const listed = "https://app.example"
+	path := "/cometd/handshake?jsonp=cb&message=" + url.QueryEscape(`[{"channel":"/meta/handshake"}]`)
+	for _, c := range []struct {
+		origins, referer, site string
+		want                   int
+	}{
+		{listed, "https://app.example/chat", "cross-site", 200},
+		{listed, "http://comet.example/chat", "", 200},
+		{listed, "", "same-origin", 200},
+		{listed, "https://other.example/chat", "", 403},
+		{listed, "", "cross-site", 403},
+		{listed, "", "", 403},
+		{"", "http://comet.example/chat", "", 200},
+		{"", "http://blog.comet.example/", "same-site", 403},
+		{"", "", "", 403},
+		{"*", "", "", 200},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, func(cfg *Config) { cfg.Origins = strings.Fields(c.origins) })
+				r := f.request("GET", path, "", "Referer: "+c.referer, "Sec-Fetch-Site: "+c.site)
+				if r.status != c.want {
+					t.Errorf("status %d, want %d", r.status, c.want)
+				}
+				mustBe(t, string(r.header.Peek("Cache-Control")), "no-store")
+				isRefused := c.want == 403
+				if sessions, refused := f.Sessions(), f.refusals(refusedOrigin); (sessions == 0) != isRefused || (refused == 1) != isRefused {
+					t.Errorf("%d sessions and %v refusals, with the status %d", sessions, refused, r.status)
+				}
+			})
+		})
+	}
 }
 
 // Nothing that a comet keeps is borrowed from a request: what one connection sent
@@ -521,6 +536,7 @@ func sendOneWay(client *fasthttp.Client, way byte, body string) (int, string, er
 		req.Header.SetContentType([]string{"application/json", "application/x-www-form-urlencoded"}[way%3])
 		req.SetBodyString(body)
 	default:
+		req.Header.SetReferer("http://x/")
 		req.URI().QueryArgs().Set("jsonp", "cb")
 		req.URI().QueryArgs().Set("message", body)
 	}

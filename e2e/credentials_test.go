@@ -183,7 +183,7 @@ func (s *search) visit(endpoint, host string) {
 		{"/" + bea.ClientID, "text/event-stream", "a GET needs"},
 		{"/" + harmless + ";jsessionid=" + s.plant("a session in a path"), "*/*", "a GET needs"},
 	} {
-		w.Header = http.Header{"Accept": {r.accept}}
+		w.Header = http.Header{"Accept": {r.accept}, "Referer": {"http://" + host + "/"}}
 		response, err := w.Do(t.Context(), http.MethodGet, r.suffix, "", nil)
 		if err != nil {
 			t.Fatal(err)

@@ -8,9 +8,6 @@
 // Authorization header ("Bearer …") of the HTTP request or WebSocket upgrade. After that, the clientId alone identifies
 // the session, as usual in Bayeux.
 //
-// A proxy may have made that header of a cookie. Over JSONP, it therefore counts only if the Referer is of the request's own
-// host or one of [comet.Config.Origins], or if those include * or null. Otherwise the handshake is like one without a token.
-//
 // Some clients add their token to every message. So the comet removes each of [Config.Fields] that holds a JWT from a
 // client's publish, before subscribers, other comets or the store get it. Listeners, services and the server's extensions
 // see the whole message. This also holds if another policy is set after [Policy.Install].

@@ -242,7 +242,7 @@ func TestCookieOfAForeignPageCountsForNothing(t *testing.T) {
 		a := newApplication(t, nil)
 		own, jsonp := "http://"+a.host, "?jsonp=f&message="+url.QueryEscape(hello)
 		for name, answer := range map[string]string{
-			"JSONP":                a.send(http.MethodGet, jsonp, "", a.header("")),
+			"JSONP":                a.send(http.MethodGet, jsonp, "", http.Header{"Referer": {own}, "Cookie": a.header("")["Cookie"]}),
 			"JSONP with an origin": a.send(http.MethodGet, jsonp, "", a.header(own)),
 			"no origin":            a.send(http.MethodPost, "", hello, a.header("")),
 			"a sandbox":            a.send(http.MethodPost, "", hello, a.header("null")),

@@ -51,6 +51,9 @@ func (b *browser) request(base string, s *step, n names) (*http.Request, error) 
 		return nil, err
 	}
 	req.URL.RawQuery = query
+	if s.verb == "GET" {
+		req.Header.Set("Referer", base) // A browser names the page of a script tag.
+	}
 	if kind != "" {
 		req.Header.Set("Content-Type", kind)
 	}

@@ -3,6 +3,7 @@ package simcloud_test
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -41,7 +42,8 @@ func (k *bareClient) send(to *simcloud.Process, fields string) []bayeux.Message 
 	if k.isJSONP {
 		request, _ = http.NewRequestWithContext(k.Context(), http.MethodGet, to.URL()+"?jsonp=f&message="+url.QueryEscape(body), nil)
 	}
-	request.Header = k.header.Clone()
+	request.Header = http.Header{"Referer": {to.URL()}} // JSONP needs it.
+	maps.Copy(request.Header, k.header)
 	response, err := k.http.Do(request)
 	if err != nil {
 		k.Error(err)

@@ -30,13 +30,19 @@ func TestAllowsJSONP(t *testing.T) {
 		{list, "", "cross-site", "", false},
 		{list, "", "same-site", "", false},
 		{list, "", "same-origin", "", true},
-		{list, "", "none", "", true},
-		{list, "", "", "", true},
+		{list, "", "none", "", false},
+		{list, "", "", "", false},
 		{list, "", "cross-site", "https://app.example", true},
 		{list, "", "", "https://other.example", false},
 		{"null", "", "cross-site", "", true},
 		{"*", "https://other.example/", "cross-site", "", true},
-		{"", "https://other.example/", "cross-site", "", true},
+		{"*", "", "", "", true},
+		{"", "https://other.example/", "cross-site", "", false},
+		{"", "https://blog.comet.example/", "same-site", "", false},
+		{"", "", "", "", false},
+		{"", "http://comet.example/page", "", "", true},
+		{"", "", "same-origin", "", true},
+		{"", "https://public.example/", "same-origin", "", true}, // A proxy has replaced the Host header.
 	} {
 		p, err := Parse(strings.Fields(c.list))
 		if err != nil {
