@@ -72,6 +72,7 @@ func (c *Config) Validate() error {
 		_, _, err := parseLazy(entry)
 		return err
 	})
+	errs.Each("publish-ext", c.PublishExt, checkPublishExt)
 	c.validateDurable(&errs)
 	_, err := origins.Parse(c.Origins)
 	errs.Add("origins", err)

@@ -135,7 +135,7 @@ func TestScrollingBack(t *testing.T) {
 	})
 }
 
-// Halley's client learns when a message was stored, whatever its publisher claims. Other clients get the message as before.
+// Halley's client learns when a message was stored, whatever its publisher claims. Other clients get no time.
 func TestStoredMessagesHaveTheirTime(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestStoredMessagesHaveTheirTime(t *testing.T) {
 		other.send(`{"channel":"/d/x","clientId":"%","data":1,"ext":{"halley.storedAt":"forged"}}`)
 		w.settle()
 		w.equal("announced", own.last(bayeux.MetaHandshake).ExtField(bayeux.ExtSession).Field("times"), "true")
-		for u, want := range map[*user]string{own: stored, extended: stored, other: "forged"} {
+		for u, want := range map[*user]string{own: stored, extended: stored, other: ""} {
 			w.equal("messages", u.got, []int{1})
 			i := slices.IndexFunc(u.all, func(m bayeux.Message) bool { return m.Data == "1" })
 			w.equal("the time", u.all[i].ExtField("halley.storedAt").Text(), want)

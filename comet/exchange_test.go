@@ -57,8 +57,8 @@ func TestWire(t *testing.T) {
 		}, {
 			name:    "one copy per session, own messages too, before the replies, without id and clientId",
 			before:  `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/b","/*","/**"]}]`,
-			request: `[` + pub + `,{"channel":"/b","clientId":"%","data":null,"ext":{"e":1},"custom":7}]`,
-			answer: `[{"channel":"/b","data":{"x":1}},{"channel":"/b","data":null,"ext":{"e":1},"custom":7},` +
+			request: `[` + pub + `,{"channel":"/b","clientId":"%","data":null,"ext":{"binary":1},"custom":7}]`,
+			answer: `[{"channel":"/b","data":{"x":1}},{"channel":"/b","data":null,"ext":{"binary":1},"custom":7},` +
 				`{"id":"5","channel":"/b","successful":true},{"channel":"/b","successful":true}]`,
 		}, {
 			name:    "* is one segment, ** one or more, none is the channel itself",

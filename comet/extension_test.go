@@ -99,7 +99,7 @@ func TestExtensionVetoes(t *testing.T) {
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"in":"2 answers"}}`, `[{"channel":"/a","successful":false,"error":"499::own"`},
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"in":"2 fails"}}`, `[{"channel":"/a","successful":false,"error":"500::internal_error"`},
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"out":"2 deletes"}}`, `[{"channel":"/a","successful":false,"error":"404::message_deleted"`},
-			{`{"channel":"/a","clientId":"%","data":1,"ext":{"out":"1 fails"}}`, `[{"channel":"/a","data":1,"ext":{"out":"1 fails","seen":"21"}},{"channel":"/a","successful":true`},
+			{`{"channel":"/a","clientId":"%","data":1,"ext":{"out":"1 fails"}}`, `[{"channel":"/a","data":1,"ext":{"seen":"21"}},{"channel":"/a","successful":true`},
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"reply":"2 fails"}}`, `"ext":{"2":1,"1":1}}]`},
 			{`{"channel":"/b","clientId":"%","data":1,"ext":{"reply":"1 deletes"}}`, `[]`},
 			{`{"channel":"/meta/subscribe","clientId":"%","subscription":"/c","ext":{"in":"1 deletes"}}`, `"subscription":"/c","ext":`},
@@ -156,7 +156,7 @@ func TestExtensionsMayNotRename(t *testing.T) {
 			return true
 		}})
 		id := f.connected("/b")
-		mustBe(t, f.post(id, `[{"channel":"/a","clientId":"%","data":1,"ext":{"to":"/b"}}]`), `[{"data":1,"ext":{"to":"/b"},"channel":"/b"},{"channel":"/a","successful":true}]`)
+		mustBe(t, f.post(id, `[{"channel":"/a","clientId":"%","data":1,"ext":{"to":"/b"}}]`), `[{"data":1,"channel":"/b"},{"channel":"/a","successful":true}]`)
 		for _, to := range []string{"b", "/meta/disconnect", "/service/x"} {
 			mustHold(t, f.post(id, `[{"channel":"/a","clientId":"%","data":1,"ext":{"to":"`+to+`"}}]`), "405::channel_invalid")
 		}

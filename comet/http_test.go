@@ -486,7 +486,7 @@ func TestJSONPObeysOrigins(t *testing.T) {
 func TestNothingIsBorrowed(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		f := start(t, nil)
+		f := start(t, func(c *Config) { c.PublishExt = []string{"eeee"} })
 		id, publisher := f.handshake(), f.handshake()
 		f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/aaaa","/bbbb/*"]}]`)
 		for _, channel := range []string{"/aaaa", "/bbbb/cccc"} {

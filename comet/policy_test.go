@@ -235,3 +235,26 @@ func TestRefusalsAreKept(t *testing.T) {
 		}
 	})
 }
+
+func TestPatternNeedsTheConsentOfTheAuthorizersThatItCovers(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		removeGames := f.channel("/games/*").AddAuthorizer(GrantTo(0))
+		f.channel("/rooms/staff").AddAuthorizer(GrantTo(0))
+		f.channel("/news/today").AddAuthorizer(GrantTo(OperationSubscribe))
+		id := f.connected()
+		subscribe := func(pattern, want string) {
+			t.Helper()
+			mustHold(t, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+pattern+`"}]`), want)
+		}
+		for _, pattern := range []string{"/games/**", "/rooms/*", "/rooms/**", "/**"} {
+			subscribe(pattern, "403:denied_by_not_granting:subscribe_denied")
+		}
+		for _, pattern := range []string{"/*", "/news/**", "/rooms/staff/*", "/games/1/*"} {
+			subscribe(pattern, `"successful":true`)
+		}
+		removeGames()
+		subscribe("/games/**", `"successful":true`)
+	})
+}

@@ -24,9 +24,12 @@ const metaToken = "/meta/token"
 // subscribes meanwhile, and they find prepared in [Message.Prepared].
 type TokenRenewer func(s *Session, m *Message, channels []string) (prepared any, d Decision)
 
-// SetTokenRenewer lets sessions take new tokens. Without it they get 403:unsupported:token_denied. Call it after
-// [Server.SetPolicy], and before the first request.
-func (s *Server) SetTokenRenewer(f TokenRenewer) { s.renewToken = f }
+// SetTokenRenewer decides on new tokens in place of package access. Without either, sessions get 403:unsupported:token_denied.
+// Call it after [Server.SetPolicy], and before the first request.
+func (s *Server) SetTokenRenewer(f TokenRenewer) {
+	s.policies.renewer = &f
+	s.policy, s.renewToken = s.policies.combine()
+}
 
 // renewals bounds the work that a session causes with new tokens.
 type renewals struct {

@@ -61,7 +61,7 @@ func TestNoOutputShowsACredential(t *testing.T) {
 	first := c.Comet("first", flags...)
 	accessLog := c.File("access.log", "")
 	b := c.Balancer("balancer", "--log-level", "debug", "--access-log", accessLog)
-	endpoint := b.URL() + "?access_token=" + s.plant("the token in a URL") + "&v=" + harmless
+	endpoint := b.URL() + "?access_token=" + s.plant("the token in a URL") + "&ticket=" + s.plant("a ticket") + "&" + harmless + "=1"
 
 	annsToken := s.plantToken("ann")
 	ann := come(t, endpoint, nil, client.WebSocket, annsToken)
@@ -147,7 +147,7 @@ func (s *search) cometFlags(storeAddr string) []string {
 	}))
 	s.t.Cleanup(backend.Close)
 	return []string{
-		"--log-level", "debug", "--store", "nats://" + storeAddr, "--durable-channels", "/kept",
+		"--log-level", "debug", "--store", "nats://" + storeAddr, "--durable-channels", "/kept", "--publish-ext", "note",
 		"--jwt-secret-file", s.cloud.File("secret", secret), "--user-claim", "sub", "--anonymous",
 		"--rules-file", s.cloud.File("rules.yaml", "rules: [{channel: '/**', allow: [subscribe, publish], who: authenticated}]"),
 		"--backend-url", backend.URL + "/?key=" + s.plant("the key in the backend's URL"), "--backend-cookie", "login",
@@ -198,7 +198,7 @@ func (s *search) visit(endpoint, host string) {
 func (s *search) publishWithToken(from *bearer, token string, to *wire.Client, data string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), proc.Patience)
 	defer cancel()
-	ext := fmt.Sprintf(`{"token":%q,"authentication":{"token":%[1]q},"note":%q}`, token, harmless)
+	ext := fmt.Sprintf(`{"token":%q,"authentication":{"token":%[1]q},"csrf":%q,"note":%q}`, token, s.plant("an opaque token"), harmless)
 	for _, channel := range []string{"/plain", "/kept"} {
 		request := client.Request{Channel: channel, Data: bayeux.RawJSON(data), Ext: bayeux.RawJSON(ext)}
 		if _, err := from.Batch(ctx, []client.Request{request}); err != nil {

@@ -8,10 +8,6 @@
 // Authorization header ("Bearer …") of the HTTP request or WebSocket upgrade. After that, the clientId alone identifies
 // the session, as usual in Bayeux.
 //
-// Some clients add their token to every message. So the comet removes each of [Config.Fields] that holds a JWT from a
-// client's publish, before subscribers, other comets or the store get it. Listeners, services and the server's extensions
-// see the whole message. This also holds if another policy is set after [Policy.Install].
-//
 // A token is valid if it is signed with one of the keys, using an algorithm that fits that key. HS256, HS384 and HS512
 // need a secret of at least 256, 384 and 512 bits respectively. RS… and PS… need an RSA key of at least 2048 bits, ES…
 // a key on the matching curve, and EdDSA an Ed25519 key. The header of the token can select one of the keys, but not

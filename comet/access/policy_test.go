@@ -100,7 +100,6 @@ type visitor struct {
 	*client.Client
 	t          *testing.T
 	handshakes chan client.Reply
-	heard      chan *bayeux.Message
 	lost       chan error // OnDisconnect
 	ended      chan error // of Run
 }
@@ -116,8 +115,6 @@ func (g *guarded) visit(transport client.Transport, ext func() bayeux.RawJSON, h
 		cfg.Header = http.Header{"Authorization": {header}}
 	}
 	cfg.OnHandshake = func(r client.Reply) { v.handshakes <- r }
-	v.heard = make(chan *bayeux.Message, 8)
-	cfg.OnMessage = func(m *bayeux.Message) { v.heard <- m }
 	cfg.OnDisconnect = func(err error) { v.lost <- err }
 	var err error
 	v.Client, err = client.New(cfg)

@@ -2,14 +2,21 @@ package access
 
 import (
 	"errors"
+	"maps"
+	"reflect"
 	"time"
 
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/comet/internal/installed"
 )
 
-// deniedOtherUser is a valid token for a session of somebody else, or of a visitor.
-const deniedOtherUser denialReason = "other_user"
+const (
+	// deniedOtherUser is a valid token for a session of somebody else, or of a visitor.
+	deniedOtherUser denialReason = "other_user"
+	// deniedOtherClaims is a valid token with claims that the program's own policy has not seen in the handshake.
+	deniedOtherClaims denialReason = "other_claims"
+)
 
 // Identify implements [comet.IdentityPolicy].
 func (p *Policy) Identify(s *comet.Session) (user string, ends time.Time) {
@@ -58,8 +65,21 @@ func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, 
 		return identity{}, deniedMissing
 	}
 	who, why := p.identifyByToken(v, token)
-	if old := ClaimsOf(s); why == "" && (old == nil || old.Text(p.userClaim()) != who.claims.Text(p.userClaim())) {
+	switch old := ClaimsOf(s); {
+	case why != "":
+	case old == nil || old.Text(p.userClaim()) != who.claims.Text(p.userClaim()):
 		why = deniedOtherUser
+	case m.Value(installed.SameClaims{}) != nil && !reflect.DeepEqual(lastingClaims(old), lastingClaims(who.claims)):
+		why = deniedOtherClaims
 	}
 	return who, why
+}
+
+// lastingClaims returns the claims without those that differ in every token.
+func lastingClaims(all Claims) Claims {
+	lasting := maps.Clone(all)
+	for _, name := range []string{"exp", "nbf", "iat", "jti"} {
+		delete(lasting, name)
+	}
+	return lasting
 }
