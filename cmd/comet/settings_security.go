@@ -32,7 +32,7 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 	s.Words(&c.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms to accept, any of "+strings.Join(access.Algorithms(), ", ")+". If empty, all algorithms that match "+
 		"the keys are accepted.")
 	s.String(&c.Issuer, "jwt-issuer", "NAME", "Required issuer (iss) of tokens. If empty, any issuer is accepted.")
-	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. The value none accepts tokens without one. Required with keys from a URL; if empty, any audience is accepted.")
+	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. The value none accepts tokens without one, and is the default with public keys. Required with keys from a URL.")
 	s.Duration(&c.Leeway, "jwt-leeway", "How far the clocks of token issuers may differ from this comet's clock.")
 	s.Bool(&c.RequireExpiry, "jwt-require-expiry", "Reject tokens that do not expire (exp).")
 	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, the token is read from the header Authorization: Bearer.")

@@ -27,6 +27,8 @@ func TestAudienceNoneAdmitsOnlyTokensWithoutOne(t *testing.T) {
 		aud     any
 		want    denialReason
 	}{
+		{"", nil, ""},
+		{"", "billing", deniedAudience},
 		{"none", nil, ""},
 		{"none", "billing", deniedAudience},
 		{"none", "none", deniedAudience},
