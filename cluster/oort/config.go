@@ -40,7 +40,7 @@ type Config struct {
 	Static []string
 
 	// Channels are broadcast channels and patterns to observe on all comets even without local
-	// subscribers (CometD's oort.channels).
+	// subscribers (CometD's oort.channels). A CometD server forwards only these and its own oort.channels.
 	Channels []string
 
 	// MaxLinks limits the links that this comet opens, and separately the comets that may link to

@@ -81,6 +81,16 @@
 // time. When a session at a peer ends, the link forgets the state of that session and starts over with the next join.
 // [Cloud.Confirmed] lets the reply to a subscribe wait until the established links have caught up.
 //
+// A CometD server is never asked for a client's channel. The subscribe would create the channel there before the
+// application has added its authorizers, or be refused because only the application may create it. Instead, the link subscribes to
+// what that server shares, and to [Config.Channels]. A server shares what it observes at this comet (its oort.channels).
+// So the comet receives what another CometD server with the same settings would, and the server's other channels stay local.
+// A peer counts as a CometD server if its handshakes lack "halley.received".
+//
+// The server's join completes the list of what it shares, and the link follows later changes. The list outlives the
+// server's session here until its next join, but does not pass to a new incarnation. [Cloud.Confirmed] waits for the first join,
+// and then only for the shared patterns that match the channel.
+//
 // # Starting
 //
 // What is published at a comet that has just started is lost to the peers that have not subscribed there yet. So the comet

@@ -174,6 +174,15 @@ func (m *meddler) dial(c *oort.Config) {
 	}
 }
 
+// dialAndObserve also sets Config.Channels, because the comet takes its peer for a CometD server, and so does not ask it for
+// the channels of its clients.
+func (m *meddler) dialAndObserve(channels ...string) func(*oort.Config) {
+	return func(cfg *oort.Config) {
+		m.dial(cfg)
+		cfg.Channels = channels
+	}
+}
+
 type meddledConn struct {
 	net.Conn
 	*meddler
@@ -217,7 +226,7 @@ func TestCutsLoseNothingWithTheAckExtension(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				m, link := newMembers(), &meddler{keys: []string{bayeux.ExtReceived}}
 				a := start(t, plan{members: m, comet: func(c *comet.Config) { c.AllowedTransports = []string{transport} }})
-				b := start(t, plan{members: m, change: link.dial})
+				b := start(t, plan{members: m, change: link.dialAndObserve("/numbers")})
 				m.set(a, b)
 				mesh(t, a, b)
 				s := newStream(t, a, b)

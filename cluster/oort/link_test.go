@@ -202,7 +202,7 @@ func TestNameIsWithheldFromCometDAlone(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				m, link := newMembers(), &meddler{keys: tt.hidden}
-				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dial})
+				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dialAndObserve("/{x}/*", "/a/**")})
 				m.set(a, b)
 				mesh(t, a, b)
 				publisher, subscriber := a.user(t), b.user(t)

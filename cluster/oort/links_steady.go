@@ -24,7 +24,7 @@ func (c *Cloud) SteadyLinks(channels ...string) (links map[string]uint64, steady
 // forwardsAll reports whether the peer has confirmed each of the channels that can be observed. The lock is held.
 func (l *link) forwardsAll(channels []string) bool {
 	for _, channel := range channels {
-		if isObservable(channel) && l.subscriptions[channel] != subscriptionConfirmed {
+		if isObservable(channel) && l.forwarding(channel) != subscriptionConfirmed {
 			return false
 		}
 	}

@@ -45,15 +45,14 @@ func TestHandshakeAndJoinOnTheWire(t *testing.T) {
 
 		p.shakes(c)
 		equal(t, "the join", lines(p.batch()), []string{
-			"/meta/subscribe /oort/cloud", "/meta/subscribe /chat", "/meta/subscribe /static/**",
+			"/meta/subscribe /oort/cloud", "/meta/subscribe /static/**",
 			`/oort/cloud ["` + p.url() + `"]`,
 			`/service/oort {"oortId":"` + c.ID() + `","oortURL":"` + urlA + `"}`,
 		})
-		c.Interest("/more", true)
-		c.Confirmed(t.Context(), "/more")
+		c.joinFrom(t, "inbound", p.url(), "java-1", "/more")
 		equal(t, "afterwards", lines(p.batch()), []string{"/meta/subscribe /more"})
-		c.Interest("/chat", false)
-		equal(t, "afterwards", lines(p.batch()), []string{"/meta/unsubscribe /chat"})
+		c.changeFrom("inbound", bayeux.MetaUnsubscribe, "/more")
+		equal(t, "afterwards", lines(p.batch()), []string{"/meta/unsubscribe /more"})
 
 		p.deliver <- `{"channel":"/oort/cloud","data":["http://evil.example/"]},{"channel":"/service/oort","data":{}},{"channel":"/seti/all","data":1},{"channel":"/more","data":{"a":1},"ext":{"e":2}}`
 		p.deliver <- `{"channel":"/more","data":2}`

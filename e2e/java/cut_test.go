@@ -63,7 +63,7 @@ func TestCutLinkOfAJavaServer(t *testing.T) {
 func TestCutLinkToAJavaServer(t *testing.T) {
 	const secret = "the secret of this test"
 	address := testenv.Addr(t)
-	j := peer.StartJava(t, "java", secret, nil, nil, "--listen", address)
+	j := peer.StartJava(t, "java", secret, []string{"/chat/**"}, nil, "--listen", address)
 	front, links, ln := cut.New(t, address), oort.DefaultConfig(), testenv.Listen(t)
 	links.Static = []string{j.URL}
 	links.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {

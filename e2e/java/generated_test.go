@@ -142,12 +142,11 @@ func TestGeneratedMessagesStopNoLink(t *testing.T) {
 				proc.Repeats(t, "the test with a link on a WebSocket")
 			}
 			g, c := newGenerator(t), cloud.New(t)
-			j := peer.StartJava(t, "java", c.Secret, []string{"/g/**"}, nil)
+			j := peer.StartJava(t, "java", c.Secret, []string{"/g/**", "/back"}, nil)
 			m := c.Comet("comet-1", "--oort", j.URL, "--allowed-transports", transports)
 			joined(t, j, m, m.URL())
 			theirs, ours := listenAt(t, j.URL, "/g/**"), listenAt(t, m.URL(), "/back")
 			stranger, publisher := clientAt(t, m.URL()), clientAt(t, j.URL)
-			stranger.MustSubscribe("/back ") // for CometD, its end would be that of the subscription to /back
 			for i := range *rounds {
 				stranger.MustSubscribe(g.name(i%2 == 0))
 				stranger.MustPublish(g.name(false), "1")

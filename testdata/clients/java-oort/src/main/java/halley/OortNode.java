@@ -44,7 +44,8 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  *
  * <p>Options: {@code --listen HOST:PORT} (port 0 takes a free one), {@code --secret TEXT},
  * {@code --observe CHANNEL,...}, {@code --cloud URL,...}, {@code --timeout MS}, {@code --seti true},
- * and with that {@code --application FIRST-TICKET}, which runs an {@link Application}. {@code --orders PIPE} makes it a {@link Shop}.</p>
+ * and with that {@code --application FIRST-TICKET}, which runs an {@link Application}. {@code --orders PIPE} makes it a {@link Shop}.
+ * With {@code --guard PREFIX}, the links of other servers may not create channels with that prefix, except patterns.</p>
  *
  * <p>It prints one JSON object a line on stdout: {@code ready} with its URL and Oort id,
  * {@code joined} and {@code left} with the other's, {@code refused} for each handshake with the Oort
@@ -192,7 +193,7 @@ public final class OortNode {
                     emit("left", "url", event.getCometURL(), "oortId", event.getCometId());
                 }
             });
-            bayeux.setSecurityPolicy(new Policy(node));
+            bayeux.setSecurityPolicy(new Policy(node, options.get("guard")));
             try {
                 node.start();
                 if (options.containsKey("seti")) {
@@ -227,9 +228,20 @@ public final class OortNode {
     /** Lets ordinary clients in as the default policy does, and others' Oort handshakes only with the right secret. */
     private static final class Policy extends DefaultSecurityPolicy {
         private final Oort oort;
+        private final String guardedPrefix;
 
-        private Policy(Oort oort) {
+        private Policy(Oort oort, String guardedPrefix) {
             this.oort = oort;
+            this.guardedPrefix = guardedPrefix;
+        }
+
+        @Override
+        public boolean canCreate(BayeuxServer server, ServerSession session, String channel, ServerMessage message) {
+            boolean isGuarded = guardedPrefix != null && channel.startsWith(guardedPrefix) && !channel.endsWith("*");
+            if (isGuarded && oort.isOort(session)) {
+                return false;
+            }
+            return super.canCreate(server, session, channel, message);
         }
 
         @Override
