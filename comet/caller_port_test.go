@@ -14,7 +14,10 @@ import (
 // The balancer half-closes polls only if the comet has seen the port from which the balancer connects.
 func TestHealthCheckThatShowsAProxyGetsNoPort(t *testing.T) {
 	t.Parallel()
-	for header, want := range map[string]string{"Accept: */*": "4000", "X-Forwarded-Proto: http": "0", "Via: 1.1 proxy": "0"} {
+	for header, want := range map[string]string{
+		"Accept: */*": "4000", "X-Other: via": "4000", "x-forwarded-proto: http": "0", "X-Forwarded-For: ": "0", "Via: 1.1 proxy": "0",
+		"Forwarded: for=192.0.2.1": "0", "X-Real-IP: 192.0.2.1": "0", "Halley-Proxied: 1": "0",
+	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Init(new(fasthttp.Request), &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 4000}, nil)
 		head := "POST /cometd HTTP/1.1\r\nHost: h\r\nUser-Agent: " + endpoint.CheckAgent + "\r\n" + header + "\r\n\r\n"

@@ -92,7 +92,7 @@ func TestTakenPortIsAClearError(t *testing.T) {
 		{"balancer", []string{"demo"}},
 	} {
 		t.Run(tc.program+" "+tc.args[0], func(t *testing.T) {
-			code, log := run(t, tc.program, nil, append(tc.args, "--listen", ln.Addr().String())...)
+			code, log := run(t, tc.program, cloud.New(t).Env(), append(tc.args, "--listen", ln.Addr().String())...)
 			if code != 1 {
 				t.Errorf("exit status %d, want 1\n%s", code, log)
 			}

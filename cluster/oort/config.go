@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/net/perimeter"
 )
 
 // Config is the configuration of a [Cloud]. Start with [DefaultConfig].
@@ -32,7 +33,7 @@ type Config struct {
 	Secret string
 
 	// OtherSecrets are accepted like Secret, and offered in their order to a comet that refuses it. They
-	// let a cloud change its secret one comet at a time. See [ParseSecrets].
+	// let a cloud change its secret one comet at a time. All secrets then need at least 6 bytes. See [ParseSecrets].
 	OtherSecrets []string
 
 	// Static lists the Oort URLs of comets to link to directly, without finding them through [Members]. Links
@@ -141,6 +142,8 @@ func (c *Config) Validate() error {
 	}
 	if slices.Contains(c.OtherSecrets, "") {
 		errs.Addf("OtherSecrets", "one is empty")
+	} else {
+		errs.Add("Secret", perimeter.CheckSecrets(c.Secret, c.OtherSecrets))
 	}
 	if c.StepBackAfter < 0 {
 		errs.Addf("StepBackAfter", "%v is negative", c.StepBackAfter)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/net/perimeter"
 )
 
 const (
@@ -101,16 +100,5 @@ func TestParseExt(t *testing.T) {
 	}
 	if got, want := back.Oort, (handshakeExt{URL: me.url, ID: "i", Secret: "s", CometURL: urlB, AliasURL: urlC}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
-	}
-}
-
-// A comet refuses the built-in secret behind a proxy only in the forms that package perimeter knows.
-func TestEveryDigestOfTheBuiltInSecretIsKnown(t *testing.T) {
-	t.Parallel()
-	self := newIdentity(&Config{Secret: perimeter.LoopbackSecret})
-	for _, digest := range self.secretDigests() {
-		if !perimeter.IsLoopbackDigest(digest) {
-			t.Errorf("%s is accepted, but is not known as the built-in secret", digest)
-		}
 	}
 }

@@ -152,17 +152,37 @@ func TestParseSecrets(t *testing.T) {
 	}
 }
 
+func TestSecretsThatCanBeGuessedAreRefused(t *testing.T) {
+	t.Parallel()
+	for list, want := range map[string]string{
+		"abc":                    "",
+		"secret,another":         "",
+		"k7,Qz!r9Lw#2vTe5":       "fewer than 6 characters",
+		"a long secret, short":   "fewer than 6 characters",
+		"loopback":               "public word",
+		"a new secret, loopback": "public word",
+	} {
+		cfg := oort.DefaultConfig()
+		cfg.URL = "http://127.0.0.1:8081/cometd"
+		cfg.Secret, cfg.OtherSecrets = oort.ParseSecrets(list)
+		err := cfg.Validate()
+		if isRefused := err != nil; isRefused != (want != "") || (isRefused && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%q: got %v, want %q", list, err, want)
+		}
+	}
+}
+
 // The other comet takes its text as one secret, as CometD does.
 func TestAnySecretOfTheListLinks(t *testing.T) {
 	t.Parallel()
-	for _, theirs := range []string{"new", "old", "new,old"} {
+	for _, theirs := range []string{"recent", "former", "recent,former"} {
 		t.Run(theirs, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				core, said := observer.New(zap.WarnLevel)
 				other := start(t, plan{change: func(c *oort.Config) { c.Secret = theirs }})
 				n := start(t, plan{change: func(c *oort.Config) {
-					c.Secret, c.OtherSecrets = oort.ParseSecrets("new,old")
+					c.Secret, c.OtherSecrets = oort.ParseSecrets("recent,former")
 					c.Static, c.Log = []string{other.url}, zap.New(core)
 				}})
 				mesh(t, n, other)
@@ -177,9 +197,9 @@ func TestAnySecretOfTheListLinks(t *testing.T) {
 func TestListWithoutTheSecretIsRefused(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		other := start(t, plan{change: func(c *oort.Config) { c.Secret, c.OtherSecrets = oort.ParseSecrets("a,b") }})
+		other := start(t, plan{change: func(c *oort.Config) { c.Secret, c.OtherSecrets = oort.ParseSecrets("secret-a,secret-b") }})
 		n := start(t, plan{change: func(c *oort.Config) {
-			c.Secret, c.OtherSecrets = oort.ParseSecrets("c,d")
+			c.Secret, c.OtherSecrets = oort.ParseSecrets("secret-c,secret-d")
 			c.Static = []string{other.url}
 		}})
 		eventually(t, func() bool { return n.cloud.Peers()[0].State == oort.Refused }, func() string { return "not refused" })

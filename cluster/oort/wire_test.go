@@ -222,19 +222,19 @@ func testRefusedLink(t *testing.T, advice string) {
 }
 
 func TestSecretOfOlderCometD(t *testing.T) {
-	const sha1OfS = "oPFJCiDQIRyZe0S8NX4Zct6riuM=" // printf s | openssl dgst -sha1 -binary | base64
+	const sha1OfFormer = "RhAkM8zXtZbvdgfIyQCJXq0woWo=" // printf former | openssl dgst -sha1 -binary | base64
 	secretOf := func(m *bayeux.Message) string { return m.ExtField(ExtKey).Field("oortSecret").Text() }
 	testenv.Run(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		p := newJavaPeer(t)
 		p.refuseIf(func(m *bayeux.Message) string {
-			if m.Channel == bayeux.MetaHandshake && secretOf(m) != sha1OfS {
+			if m.Channel == bayeux.MetaHandshake && secretOf(m) != sha1OfFormer {
 				return "403::Handshake denied"
 			}
 			return ""
 		})
-		c, _ := runCloud(t, p, func(cfg *Config) { cfg.Secret, cfg.OtherSecrets, cfg.Log = "new", []string{"s"}, zap.New(core) })
-		for i, want := range []string{encodeSecret("new"), encodeSecret("s"), encodeOldSecret("new"), sha1OfS} {
+		c, _ := runCloud(t, p, func(cfg *Config) { cfg.Secret, cfg.OtherSecrets, cfg.Log = "recent", []string{"former"}, zap.New(core) })
+		for i, want := range []string{encodeSecret("recent"), encodeSecret("former"), encodeOldSecret("recent"), sha1OfFormer} {
 			if got := secretOf(&p.batch()[0]); got != want {
 				t.Errorf("offer %d is %s, want %s", i, got, want)
 			}
@@ -243,7 +243,7 @@ func TestSecretOfOlderCometD(t *testing.T) {
 		if logs.Len() > 0 {
 			t.Errorf("warned: %v", logs.All())
 		}
-		for secret, want := range map[string]bool{sha1OfS: true, encodeOldSecret("another"): false} {
+		for secret, want := range map[string]bool{sha1OfFormer: true, encodeOldSecret("another"): false} {
 			ext := extOf(p.url(), "java-1")
 			ext.Secret = secret
 			if _, got := c.PeerHandshake("inbound", mustJSON(ext)); got != want {

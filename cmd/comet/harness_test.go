@@ -133,9 +133,17 @@ type served struct {
 	Cloud  bool   `json:"cloud"`
 }
 
+// oortSecret is the environment of a comet that is part of a cluster.
+var oortSecret = []string{"HALLEY_OORT_SECRET=of these tests"}
+
+// serve gives the comet a secret only if it needs one, because the secret alone would make it part of a cluster.
 func serve(t *testing.T, args ...string) *served {
 	t.Helper()
-	m := &served{command: start(t, nil, nil, append([]string{"serve"}, args...)...)}
+	var environment []string
+	if slices.Contains(args, "--gossip") || slices.Contains(args, "--oort") {
+		environment = oortSecret
+	}
+	m := &served{command: start(t, environment, nil, append([]string{"serve"}, args...)...)}
 	m.says(m.stderr, `"msg":"listening"`)
 	for line := range strings.Lines(m.stderr.String()) {
 		if strings.Contains(line, `"msg":"listening"`) {

@@ -13,7 +13,8 @@ import (
 func TestClientsPortAgreesOnReadiness(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		server := lone(t, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--join", testenv.Addr(t), "--jwt-secret-file", written(t, "key", jwtSecret))
+		server := lone(t, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--join", testenv.Addr(t),
+			"--jwt-secret-file", written(t, "key", jwtSecret), "--rules-file", testenv.OpenRules(t))
 		bodies := map[int]string{}
 		for range 2 {
 			response, err := newHTTPClient(t).Get(server.URL + "/readyz")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -102,8 +103,8 @@ func TestKeysThatAreNeeded(t *testing.T) {
 		missing []string
 	}{
 		{"loopback alone", nil, nil, nil},
-		{"loopback in a cloud", nil, []string{"--gossip", "127.0.0.1:0", "--oort", "http://localhost:1/cometd"}, nil},
-		{"loopback of IPv6", nil, []string{"--listen", "[::1]:0", "--gossip", "[::1]:0"}, nil},
+		{"loopback in a cloud", nil, []string{"--gossip", "127.0.0.1:0", "--oort", "http://localhost:1/cometd"}, []string{"OORT_SECRET"}},
+		{"loopback of IPv6", []string{secret}, []string{"--listen", "[::1]:0", "--gossip", "[::1]:0"}, nil},
 		{"alone for all to reach", nil, []string{"--listen", "0.0.0.0:0"}, nil},
 		{"listen", nil, []string{"--listen", "0.0.0.0:0", "--gossip", "127.0.0.1:0"}, []string{"CLUSTER_KEY", "OORT_SECRET"}},
 		{"listen without a host", nil, []string{"--listen", ":0", "--gossip", "127.0.0.1:0"}, []string{"CLUSTER_KEY", "OORT_SECRET"}},
@@ -180,14 +181,15 @@ func TestLinesOfListEntries(t *testing.T) {
 		{setting: "cors-headers", good: "X-A", bad: "a b"},
 		{setting: "allowed-transports", good: "websocket", bad: "pigeon"},
 		{setting: "jwt-fields", good: "token", bad: "a..b"},
-		{setting: "oort", good: "http://127.0.0.1:1/cometd", bad: "http://127.0.0.1:1/cometd?a"},
+		{setting: "oort", good: "http://127.0.0.1:1/cometd", bad: "http://127.0.0.1:1/cometd?a", more: "rules-file: " + testenv.OpenRules(t)},
 		{setting: "oort-channels", good: "/a", bad: "/meta/a"},
 		{setting: "url", good: "http://127.0.0.1:1/cometd", bad: "http://127.0.0.1:1/cometd?a"},
 		{setting: "join", good: "127.0.0.1:1", bad: "127.0.0.1", more: "gossip: 127.0.0.1:0"},
 	} {
 		t.Run(c.setting, func(t *testing.T) {
 			file := written(t, "comet.yaml", fmt.Sprintf("%s:\n- '%s'\n- '%s'\n- '%s'\nname: a\n%s\n", c.setting, c.bad, c.good, c.bad, c.more))
-			got := finish(t, "config", "--check", file)
+			got := start(t, oortSecret, nil, "config", "--check", file)
+			got.wait()
 			said := got.stderr.String()
 			for _, want := range []string{"2 mistakes:", file + ":2: " + c.setting + ": ", file + ":4: " + c.setting + ": "} {
 				if !strings.Contains(said, want) {

@@ -32,7 +32,11 @@ func TestConfigCheckWarnsOfDoubtsWithoutFailing(t *testing.T) {
 		{"jwt-jwks-file", `{"keys":[{"kty":"oct","k":"` + secret + `"},{"kty":"oct","k":"c3Nz"}]}`, `skipped key 2 (kid ""): a secret of 3 bytes`, 0},
 	} {
 		path := written(t, "file", c.contents)
-		check := finish(t, "config", "--check", written(t, "comet.yaml", c.setting+": "+path+"\n"))
+		settings := c.setting + ": " + path + "\n"
+		if c.setting != "rules-file" {
+			settings += "rules-file: " + testenv.OpenRules(t) + "\n"
+		}
+		check := finish(t, "config", "--check", written(t, "comet.yaml", settings))
 		got, want := check.stderr.String(), c.setting+": "+path+": "+c.warning
 		isWarned := strings.HasPrefix(got, "comet config: warning: ") && strings.Contains(got, want)
 		if check.status != c.status || !isWarned {
@@ -55,8 +59,7 @@ func TestConfigCheckSaysWhatCannotBeMeant(t *testing.T) {
 		"browser-cookie-max-age: 1500ms":                      "not a duration in whole seconds",
 		"listen: 0.0.0.0:8081":                                "without rules-file, so anybody who reaches it may subscribe and publish to every channel",
 		"{listen: '0.0.0.0:8081', rules-file: " + rules + "}": "",
-		"{listen: '0.0.0.0:8081', jwt-secret-file: " + written(t, "key", jwtSecret) + "}": "so every user who is logged in may",
-		"rules-file: " + written(t, "rules.yaml", "rules:\n\u00a0 - channel: /a\n"):       "line 2: contains a no-break space",
+		"rules-file: " + written(t, "rules.yaml", "rules:\n\u00a0 - channel: /a\n"): "line 2: contains a no-break space",
 	} {
 		got := finish(t, "config", "--check", written(t, "comet.yaml", settings+"\n")).stderr.String()
 		if !strings.Contains(got, want) || (want == "" && got != "") {
@@ -122,40 +125,6 @@ func TestServeFollowsTheMemoryLimit(t *testing.T) {
 			server.says(server.stderr, `"msg":"max-total-queue-bytes follows the memory limit","bytes":134217728`)
 		})
 	})
-}
-
-// With anonymous clients allowed, a key for tokens keeps nobody out.
-func TestWarningAboutRulesKnowsOfAnonymousClients(t *testing.T) {
-	t.Parallel()
-	settings := "{listen: '0.0.0.0:8081', anonymous: true, jwt-secret-file: " + written(t, "key", jwtSecret) + "}\n"
-	got := finish(t, "config", "--check", written(t, "comet.yaml", settings)).stderr.String()
-	if want := "so anybody who reaches it may"; !strings.Contains(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestGuardedCometWarnsOfTheBuiltInSecret(t *testing.T) {
-	t.Parallel()
-	const gossip = "\ngossip: 127.0.0.1:7946"
-	rules := "rules-file: " + written(t, "rules.yaml", "rules: [{channel: /a, allow: [subscribe], who: anyone}]\n")
-	for _, c := range []struct {
-		settings, secret string
-		want             bool
-	}{
-		{rules + gossip, "", true},
-		{"jwt-secret-file: " + written(t, "key", jwtSecret) + gossip, "", true},
-		{"backend-url: http://127.0.0.1:1" + gossip, "", true},
-		{rules + gossip, jwtSecret + ",loopback", true},
-		{rules + gossip, jwtSecret, false},
-		{rules, "", false},
-		{gossip, "", false},
-	} {
-		check := start(t, []string{"HALLEY_OORT_SECRET=" + c.secret}, nil, "config", "--check", written(t, "comet.yaml", c.settings))
-		check.wait()
-		if got := check.stderr.String(); strings.Contains(got, "set HALLEY_OORT_SECRET to") != c.want {
-			t.Errorf("%q with the secret %q: got %q, want a warning: %t", c.settings, c.secret, got, c.want)
-		}
-	}
 }
 
 func TestVariableInQuotesIsNamedWithoutItsValue(t *testing.T) {

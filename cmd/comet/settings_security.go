@@ -40,7 +40,8 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 	s.Bool(&c.Anonymous, "anonymous", "Accept anonymous users, who send neither a token nor --backend-cookie. A token or cookie "+
 		"that is sent must still be valid.")
 	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which "+
-		"channels (docs/reference/channel-rules.md). The file is reloaded when it changes. Without rules, every client may use every channel.")
+		"channels (docs/reference/channel-rules.md). The file is reloaded when it changes. Without rules, every client may use every channel, "+
+		"so tokens, --backend-cookie and --oort require them.")
 }
 
 func declareBackend(s *cli.Settings, c *backend.Config) {

@@ -33,14 +33,16 @@ func TestStoreRunsAndAnswersChecks(t *testing.T) {
 	health := func(secret string) int {
 		return runStore(t.Context(), secret, io.Discard, "store-health", "--listen", addr)
 	}
-	if status := health("old"); status != cli.ExitFailed {
+	if status := health("former"); status != cli.ExitFailed {
 		t.Fatalf("no store: status %d", status)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan int, 1)
-	go func() { ended <- runStore(ctx, "new,old", io.Discard, "store", "--listen", addr, "--store-dir", dir) }()
-	for _, secret := range []string{"old", "new"} {
+	go func() {
+		ended <- runStore(ctx, "recent,former", io.Discard, "store", "--listen", addr, "--store-dir", dir)
+	}()
+	for _, secret := range []string{"former", "recent"} {
 		testenv.Until(t, time.Minute, "a check with "+secret, func() bool { return health(secret) == cli.ExitDone })
 	}
 	if status := health(""); status != cli.ExitFailed {

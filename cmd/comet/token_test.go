@@ -54,7 +54,7 @@ func TestTokenReadsTheCometsFile(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		settings := "timeout: 30s\nuser-claim: ''\njwt-issuer: us\njwt-audience: [chat]\njwt-secret-file: " + written(t, "key", jwtSecret) + "\n"
 		file := written(t, "comet.yaml", settings)
-		url := "http://" + lone(t, "--config", file).Listen + "/cometd"
+		url := "http://" + lone(t, "--config", file, "--rules-file", testenv.OpenRules(t)).Listen + "/cometd"
 		for flags, want := range map[string]int{"ann": 0, "--jwt-issuer=them ann": 1} {
 			token := tokenFor(t, append([]string{"--config", file}, strings.Fields(flags)...)...)
 			if pub := start(t, token, nil, "pub", url, "/a", "1"); pub.wait() != want {

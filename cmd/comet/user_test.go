@@ -51,7 +51,7 @@ func TestToolsReachAUser(t *testing.T) {
 		server := &served{Listen: testenv.Addr(t), Admin: testenv.Addr(t)}
 		server.command = start(t, []string{"HALLEY_API_TOKEN_FILE=" + written(t, "tokens", strings.Repeat("n", 32)+","+apiToken+"\n")}, nil,
 			"serve", "--listen", server.Listen, "--admin", server.Admin, "--drain-timeout", "5s", "--log-level", "debug",
-			"--jwt-secret-file", written(t, "secret", jwtSecret))
+			"--jwt-secret-file", written(t, "secret", jwtSecret), "--rules-file", testenv.OpenRules(t))
 		server.says(server.stderr, `"msg":"listening"`)
 		url := "http://" + server.Listen + "/cometd"
 		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": name, "exp": time.Now().Add(time.Hour).Unix()}).SignedString([]byte(jwtSecret))

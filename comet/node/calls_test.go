@@ -99,7 +99,7 @@ func TestMovedSocketGetsResultsOrFailures(t *testing.T) {
 func TestVisitorHasOneShareForAllSessions(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" })
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, testenv.OpenRules(t) })
 		a.answers(200, isAnn, time.Second)
 		confirmed := 0
 		for range 40 {
@@ -132,7 +132,7 @@ func TestConfirmedCallsAreSentToASlowFailingBackend(t *testing.T) {
 func TestOnlyTheFailingVisitorIsRefused(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" })
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, testenv.OpenRules(t) })
 		failing, neighbour := a.visitFrom(1), a.visitFrom(1)
 		a.answers(503, "", 0)
 		a.post(failing.call(5), succeeded)

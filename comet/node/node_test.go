@@ -44,7 +44,7 @@ func TestNewNamesMistakes(t *testing.T) {
 	}{
 		"alone on a listener":      {cfg: node.Config{Listener: unbound{ip: "192.0.2.1"}}},
 		"alone and mounted":        {cfg: node.Config{URL: remote}},
-		"a cloud on loopback":      {cfg: node.Config{Listener: loopback, Gossip: "127.0.0.1:0"}},
+		"a cloud on loopback":      {cfg: node.Config{Listener: loopback, Gossip: "127.0.0.1:0", Secret: "s"}},
 		"gossip on all interfaces": {cfg: node.Config{URL: "http://[2001:db8::1]:8081/cometd", Gossip: ":7946", Secret: "s", ClusterKey: key}},
 
 		"mounted without a URL":        {node.Config{}, []string{"URL: missing: a node without a Listener"}},
@@ -54,8 +54,8 @@ func TestNewNamesMistakes(t *testing.T) {
 		"an open URL":                  {node.Config{URL: remote, Gossip: "127.0.0.1:0"}, []string{"ClusterKey: missing", "Secret: missing", remote}},
 		"an open listener":             {node.Config{Listener: all, URL: local, Gossip: "127.0.0.1:0"}, []string{"ClusterKey: missing", "Secret: missing"}},
 		"open gossip":                  {node.Config{Listener: loopback, Gossip: ":7946", Secret: "s"}, []string{"ClusterKey: missing", ":7946"}},
-		"a static link elsewhere":      {node.Config{Listener: loopback, Links: &static}, []string{"Secret: missing", remote}},
-		"mounted without a secret":     {node.Config{URL: local, Gossip: "127.0.0.1:0"}, []string{"Secret: missing", "mounted"}},
+		"a static link elsewhere":      {node.Config{Listener: loopback, Links: &static}, []string{"Secret: missing"}},
+		"mounted without a secret":     {node.Config{URL: local, Gossip: "127.0.0.1:0"}, []string{"Secret: missing"}},
 		"a short key":                  {node.Config{URL: local, ClusterKey: "YWJj"}, []string{"ClusterKey: key 1 has 3 bytes"}},
 		"several at once":              {node.Config{URL: local, Join: []string{"a:1"}, DrainTimeout: 25}, []string{"Join: has no effect", "DrainTimeout: 25ns"}},
 		"mounted with a certificate":   {node.Config{URL: local, CertFiles: []string{"c"}}, []string{"CertFiles: has no effect"}},
@@ -91,7 +91,7 @@ func newMember(t *testing.T, join ...string) *node.Node {
 	t.Helper()
 	links := oort.DefaultConfig()
 	links.Dial = testenv.Dialer(t)
-	n, err := node.New(node.Config{Listener: testenv.Listen(t), Links: &links, Gossip: "127.0.0.1:0", Join: join})
+	n, err := node.New(node.Config{Listener: testenv.Listen(t), Links: &links, Gossip: "127.0.0.1:0", Join: join, Secret: "s"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,19 +25,6 @@ func TestLinksTakeWhatClientsMayPublish(t *testing.T) {
 	}
 }
 
-// Comets of earlier releases link with this secret when they are given none.
-func TestSecretOnLoopbackStaysTheSame(t *testing.T) {
-	t.Parallel()
-
-	n, err := New(Config{Listener: testenv.Listen(t), Gossip: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := n.cfg.Links.Secret; got != "loopback" {
-		t.Errorf("the secret is %q", got)
-	}
-}
-
 // Once the links end, a client's messages would not reach the other comets. That holds also if there was no drain.
 func TestClientsAreRefusedBeforeTheLinksEnd(t *testing.T) {
 	t.Parallel()

@@ -53,7 +53,7 @@ func TestPresenceTakesUsersFromTokens(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		a := newApplication(t, func(c *node.Config) {
 			withRooms(c)
-			c.Backend, c.Access.RulesFile, c.Access.SecretFile = backend.Config{}, "", key
+			c.Backend, c.Access.RulesFile, c.Access.SecretFile = backend.Config{}, testenv.OpenRules(t), key
 		})
 		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(secret)
 		a.post(fmt.Sprintf(`{"channel":"/meta/handshake","ext":{"token":%q}}`, token), succeeded)

@@ -34,7 +34,7 @@ func cometEnd(program string) linkEnd {
 		ports := filepath.Join(tb.TempDir(), "ports")
 		args := []string{"serve", "--listen", testenv.Addr(tb), "--admin", "127.0.0.1:0", "--timeout", "600s", "--ws-idle-timeout", "1h", "--port-file", ports}
 		if join != "" {
-			args = append(args, "--oort", join)
+			args = append(args, "--oort", join, "--rules-file", testenv.OpenRules(tb))
 		}
 		p := proc.Start(tb, proc.Spec{Name: "comet", Path: program, Args: args, Env: []string{"HALLEY_OORT_SECRET=" + linkSecret}})
 		addrs := p.Ports(ports)

@@ -82,7 +82,7 @@ func TestNotesWarnOfServersThatCannotWork(t *testing.T) {
 	for values, want := range map[string]string{
 		"":                              "",
 		listed + "comet: {replicas: 0}": "",
-		listed + "comet: {settings: {oort: ['http://cometd:8080/cometd']}}": "",
+		listed + "comet: {settings: {oort: ['http://cometd:8080/cometd'], rules-file: /rules.yaml}}": "",
 		listed:                 "clients will miss some",
 		"comet: {replicas: 0}": "no client can connect",
 

@@ -144,10 +144,11 @@ func TestUnitsReportStartStopAndFailure(t *testing.T) {
 			t.Parallel()
 			u, admin := installUnit(t, part, settings), testenv.Addr(t)
 			final := u.value(t, "RestartPreventExitStatus")
-			u.start(t, nil, "HALLEY_LISTEN=no port").wantExit(final, "READY")
-			u.start(t, nil, "HALLEY_LISTEN="+testenv.Listen(t).Addr().String()).wantExit("1", "READY")
+			const secret = "HALLEY_OORT_SECRET=as in secrets.env"
+			u.start(t, nil, secret, "HALLEY_LISTEN=no port").wantExit(final, "READY")
+			u.start(t, nil, secret, "HALLEY_LISTEN="+testenv.Listen(t).Addr().String()).wantExit("1", "READY")
 
-			env := []string{"HALLEY_LISTEN=" + testenv.Addr(t), "HALLEY_ADMIN=" + admin}
+			env := []string{secret, "HALLEY_LISTEN=" + testenv.Addr(t), "HALLEY_ADMIN=" + admin}
 			s := u.start(t, nil, env...)
 			s.await("READY=1")
 			answer, err := http.Get("http://" + admin + "/readyz")

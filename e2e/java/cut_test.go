@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
@@ -73,6 +74,7 @@ func TestCutLinkToAJavaServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	n.Server().SetPolicy(comet.DefaultPolicy{})
 	ended := make(chan error)
 	go func() { ended <- n.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })

@@ -100,6 +100,7 @@ func startDurableNode(t *testing.T, name, secret, link string, log *memstore.Log
 	if err != nil {
 		t.Fatal(err)
 	}
+	n.Server().SetPolicy(comet.DefaultPolicy{})
 	// A server that lacks a component must not mind it.
 	if _, err := n.Cloud().Register(oort.Component{Channels: []string{"/oort/objects/test"}}); err != nil {
 		t.Fatal(err)

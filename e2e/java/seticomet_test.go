@@ -17,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 )
 
@@ -60,6 +61,7 @@ func runComet(address, secret string, cloud []string) error {
 	if err != nil {
 		return err
 	}
+	n.Server().SetPolicy(comet.DefaultPolicy{})
 	var app *application
 	if first, err := strconv.ParseInt(os.Getenv(firstTicket), 10, 64); err == nil {
 		app = newApplication(n, first)

@@ -16,10 +16,7 @@ import (
 func TestAdminRoutesRespondAsShown(t *testing.T) {
 	t.Parallel()
 	p := open(t, "reference/admin.md", "74")
-	setup := strings.ReplaceAll(p.blocks("## Start a cluster for the examples")[0], "\\\n", "")
-	for command := range strings.Lines(strings.TrimSpace(setup)) {
-		p.run(strings.TrimSuffix(strings.TrimSpace(command), " &"))
-	}
+	(&application{page: p}).do("## Start a cluster for the examples")
 
 	examples := strings.Split(p.text, "```console\n")[1:]
 	if len(examples) < 10 {

@@ -73,7 +73,8 @@ func TestApplication(t *testing.T) {
 	theirs.shows("renewed", theirs.count("renewed")+2) // one may still come from the old backend
 	subscribed := theirs.count("subscribed")
 	cloud[1].Kill()
-	a.run(strings.TrimSuffix(strings.Split(a.blocks("## Survive the loss")[0], "\n")[1], " &")+" --join 127.0.0.1:7948", a.env...)
+	startOfA := regexp.MustCompile(`(comet .* --name a .*) &`).FindStringSubmatch(a.blocks("## Survive the loss")[0])[1]
+	a.run(startOfA+" --join 127.0.0.1:7948", a.env...)
 	a.serves("127.0.0.1:8081/cometd/halley.js")
 	cloud[2].Kill()
 	theirs.shows("subscribed", subscribed+2) // a token has expired
@@ -156,6 +157,7 @@ func (a *application) openWithCometD() *browser {
 // These stand for the variables that the reader exports.
 const (
 	apiToken      = "HALLEY_API_TOKEN=0123456789abcdef0123456789abcdef"
+	oortSecret    = "HALLEY_OORT_SECRET=0123456789abcdef"
 	backendSecret = "HALLEY_BACKEND_SECRET=whsec_0123456789abcdef0123456789abcdef"
 )
 
@@ -183,6 +185,8 @@ func (a *application) doBlocks(blocks []string) (running []*proc.Process) {
 			switch command, background := strings.CutSuffix(strings.TrimSpace(line), " &"); {
 			case background:
 				running = append(running, a.run(command, a.env...))
+			case strings.HasPrefix(command, "export HALLEY_OORT_SECRET="):
+				a.env = append(a.env, oortSecret)
 			case strings.HasPrefix(command, "export HALLEY_"), command == "npm install --prefix public cometd":
 			default:
 				a.succeeds(command)

@@ -181,7 +181,7 @@ func TestFromCometD(t *testing.T) {
 	m.replaceList("comet.yaml", "oort:", "")
 	m.do("balancer config --check balancer.yaml")
 	m.takeBack("go-1")
-	m.do(add[1])
+	m.do(add[len(add)-1])
 	m.talk("at the end")
 }
 

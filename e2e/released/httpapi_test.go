@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Each route of the HTTP API succeeds, and responds with the fields that it had.
@@ -21,7 +22,8 @@ func TestHTTPAPI(t *testing.T) {
 	c := newClusterWithAPI(t)
 	secret := strings.Repeat("s", 32)
 	comet := launch(t, c, current(t), "comet", "serve", append(storeFlags("--store-dir", t.TempDir()),
-		"--name", "a", "--presence-channels", "/rooms/*", "--jwt-secret-file", c.File("secret", secret), "--max-interval", "10m")...)
+		"--name", "a", "--presence-channels", "/rooms/*", "--jwt-secret-file", c.File("secret", secret), "--max-interval", "10m",
+		"--rules-file", testenv.OpenRules(t))...)
 	logIn(t, comet, signToken(secret, "ann")).MustSubscribe("/rooms/1")
 
 	const message = `{"channel":"/durable/a","data":1}`

@@ -32,7 +32,7 @@ func must(t testing.TB, err error) {
 // startWithOrders starts three nodes that all have the orders 0 to 8.
 func startWithOrders(t *testing.T) (nodes []*node, s store.Store, orders []store.Record) {
 	nodes = startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	s = connect(t, nodes, "old")
+	s = connect(t, nodes, "former")
 	for i := range 9 {
 		orders = append(orders, storetest.Append(t, s, "/orders", fmt.Sprint("order-", i)))
 	}

@@ -47,7 +47,7 @@ func (tr *traffic) givesUp(t *testing.T) {
 func TestFullDiskOfTheOnlyNode(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, smallDisk(t))
-	tr := startTraffic(t, nodes, "old")
+	tr := startTraffic(t, nodes, "former")
 	tr.flows(t, "no fault")
 	free := fill(t, nodes[0])
 	tr.givesUp(t)
@@ -62,7 +62,7 @@ func TestFullDiskOfTheOnlyNode(t *testing.T) {
 func TestFullDisksOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, smallDisk(t), smallDisk(t), smallDisk(t))
-	tr := startTraffic(t, nodes, "old")
+	tr := startTraffic(t, nodes, "former")
 	healthy(t, nodes...)
 	tr.flows(t, "no fault")
 	leader, follower := roles(t, nodes)

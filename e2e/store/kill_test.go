@@ -33,7 +33,7 @@ func roles(t *testing.T, nodes []*node) (leader, follower *node) {
 func TestKills(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	tr := startTraffic(t, nodes, "old")
+	tr := startTraffic(t, nodes, "former")
 	healthy(t, nodes...)
 	tr.flows(t, "no fault")
 	back := func(event string, down ...*node) {
@@ -78,8 +78,8 @@ func TestKills(t *testing.T) {
 func TestSecretChangesByRollingRestarts(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	tr := startTraffic(t, nodes, "new", "old")
-	for _, secret := range []string{"new,old", "new"} {
+	tr := startTraffic(t, nodes, "recent", "former")
+	for _, secret := range []string{"recent,former", "recent"} {
 		for _, n := range nodes {
 			healthy(t, nodes...)
 			if status := n.Stop(proc.Patience); status != 0 {
@@ -95,7 +95,7 @@ func TestSecretChangesByRollingRestarts(t *testing.T) {
 	if tr.unknown > 0 {
 		t.Errorf("%d appends gave up", tr.unknown)
 	}
-	if nodes[0].secret = "old"; nodes[0].check(t) == nil {
+	if nodes[0].secret = "former"; nodes[0].check(t) == nil {
 		t.Error("the old secret is still accepted")
 	}
 }

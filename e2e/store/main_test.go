@@ -38,7 +38,7 @@ type node struct {
 func startNodes(t *testing.T, dirs ...string) (nodes []*node) {
 	var all []string
 	for i, dir := range dirs {
-		nodes = append(nodes, &node{name: fmt.Sprint("n", i), addr: testenv.Addr(t), dir: dir, secret: "old"})
+		nodes = append(nodes, &node{name: fmt.Sprint("n", i), addr: testenv.Addr(t), dir: dir, secret: "former"})
 		all = append(all, nodes[i].name+"="+testenv.Addr(t))
 	}
 	for _, n := range nodes {

@@ -13,7 +13,7 @@ import (
 // Comets that disagree keep changing the stream's metadata.
 func TestChangesOfTheMetadataLoseNothing(t *testing.T) {
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	tr := startTraffic(t, nodes, "old")
+	tr := startTraffic(t, nodes, "former")
 	change := func(event string) {
 		for i := range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)

@@ -17,7 +17,7 @@ func TestRestoreOfThreeNodes(t *testing.T) {
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
 	backup := t.TempDir()
 	appendOne := func(data string) (r store.Record) {
-		t.Run("a comet appends "+data, func(t *testing.T) { r = storetest.Append(t, connect(t, nodes, "old"), "/a", data) })
+		t.Run("a comet appends "+data, func(t *testing.T) { r = storetest.Append(t, connect(t, nodes, "former"), "/a", data) })
 		healthy(t, nodes...)
 		return r
 	}
@@ -41,7 +41,7 @@ func TestRestoreOfThreeNodes(t *testing.T) {
 
 	restart(backup, t.TempDir(), t.TempDir())
 	restore := exec.CommandContext(t.Context(), proc.Program(t, "comet"), "store-restore", "nats://"+nodes[1].addr)
-	restore.Env = []string{"HALLEY_OORT_SECRET=old"}
+	restore.Env = []string{"HALLEY_OORT_SECRET=former"}
 	if out, err := restore.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -50,5 +50,5 @@ func TestRestoreOfThreeNodes(t *testing.T) {
 	if added.Position <= lost.Position {
 		t.Errorf("the position %d follows %d", added.Position, lost.Position)
 	}
-	storetest.Same(t, "the log", storetest.ReadAll(t, connect(t, nodes, "old"), kept.Position-1, "/a"), []store.Record{kept, added})
+	storetest.Same(t, "the log", storetest.ReadAll(t, connect(t, nodes, "former"), kept.Position-1, "/a"), []store.Record{kept, added})
 }

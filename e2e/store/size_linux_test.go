@@ -82,15 +82,15 @@ func fillLog(t *testing.T) {
 }
 
 func measureReturns(t *testing.T, clients int) {
-	n, began := &node{name: "n", addr: testenv.Addr(t), secret: "old"}, time.Now()
+	n, began := &node{name: "n", addr: testenv.Addr(t), secret: "former"}, time.Now()
 	n.Process = proc.Start(t, proc.Spec{
 		Name: n.name, Path: *program, Args: []string{"store", "--listen", n.addr, "--store-dir", *fullLog},
-		Env: []string{"HALLEY_OORT_SECRET=old"},
+		Env: []string{"HALLEY_OORT_SECRET=former"},
 	})
 	defer n.Stop(proc.Patience)
 	proc.Until(t, 5*time.Minute, "the node", func() error { return n.check(t) })
 	t.Logf("the start takes %.1f s, and %.2f s of processor time", time.Since(began).Seconds(), n.measureUsage(t).seconds)
-	reader, publisher := connect(t, []*node{n}, "old"), connect(t, []*node{n}, "old")
+	reader, publisher := connect(t, []*node{n}, "former"), connect(t, []*node{n}, "former")
 	after := storetest.Append(t, publisher, "/live", began.String()).Position - 19*logChannels
 	storetest.Span(t, reader)
 	usual := measurePublishes(t, publisher, func() { <-time.After(time.Second) })

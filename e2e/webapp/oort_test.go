@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/cluster/oort/object"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -53,6 +54,7 @@ func joinMixedCloud(t *testing.T, java *peer.Webapp, address string, static ...s
 	links.Static = static
 	m.comet, err = node.New(node.Config{Listener: ln, Secret: java.Options.Secret, Links: &links})
 	m.must(err)
+	m.comet.Server().SetPolicy(comet.DefaultPolicy{})
 	ended := make(chan error)
 	go func() { ended <- m.comet.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })

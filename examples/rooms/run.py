@@ -23,6 +23,7 @@ KEYS = {
     "HALLEY_API_TOKEN": os.environ.get("HALLEY_API_TOKEN") or secrets.token_hex(),
     "HALLEY_BACKEND_SECRET": os.environ.get("HALLEY_BACKEND_SECRET") or f"whsec_{base64.b64encode(os.urandom(32)).decode()}",
 }
+OORT_SECRET = {"HALLEY_OORT_SECRET": secrets.token_hex()}  # Only the comets and the store need it.
 
 
 def wait_for(what: str, process: subprocess.Popen[bytes], is_ready: Callable[[], bool]) -> None:
@@ -68,13 +69,13 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
 
     cloud = ["--gossip", ANY_PORT, "--origins", origin]
     store = f"127.0.0.1:{store_port}"
-    start([programs / "comet", "store", "--listen", store, "--store-dir", data / "store", "--log-level", "warn"], {})
+    start([programs / "comet", "store", "--listen", store, "--store-dir", data / "store", "--log-level", "warn"], OORT_SECRET)
     balancer, front = serve("balancer", [programs / "balancer", *cloud], {})
     url = f"http://{front['listen']}"
     start_backend = partial(start, [sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
     backend = start_backend()
     cloud += ["--join", front["gossip"], "--store", f"nats://{store}", "--backend-url", f"{origin}/halley"]
-    comets = {name: serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS) for name in "abc"}
+    comets = {name: serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS | OORT_SECRET) for name in "abc"}
     wait_for("the backend", backend, lambda: answers(f"{origin}/session"))
     wait_for("the cloud", balancer, lambda: answers(f"{url}/halley/v1/history?channel=/rooms/lobby"))
 

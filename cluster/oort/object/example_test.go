@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/cluster/oort/object"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 )
 
@@ -31,6 +32,7 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
+		n.Server().SetPolicy(comet.DefaultPolicy{}) // Static links need rules or a policy. This one allows everything.
 		scores, err := object.NewMap[string, int](n.Cloud(), "scores")
 		if err != nil {
 			log.Fatal(err)

@@ -49,6 +49,7 @@ func (w *world) addComet(name string) *node.Node {
 	must(w.b, err)
 	n, err := node.New(node.Config{Listener: ln, Secret: "of this benchmark", Links: &links, DrainTimeout: time.Second})
 	must(w.b, err)
+	n.Server().SetPolicy(comet.DefaultPolicy{})
 	w.urls = append(w.urls, n.URL())
 	w.running.Go(func() { n.Run(w.ctx) })
 	return n

@@ -2,6 +2,7 @@ package cloud
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -20,7 +21,7 @@ type Comet struct {
 }
 
 // Comet starts a comet under a name, joined to the members so far, and waits until it is [Comet.Ready]. Flags in args
-// go before the defaults.
+// go before the defaults. If they require rules and name none, the comet gets rules that allow everything.
 func (c *Cloud) Comet(name string, args ...string) *Comet {
 	c.tb.Helper()
 	m := c.StartingComet(name, args...)
@@ -39,12 +40,21 @@ func (c *Cloud) StartingComet(name string, args ...string) *Comet {
 		"--join", strings.Join(c.Seeds, ","),
 		"--path", Path,
 	)
+	if needsRules(args) {
+		args = defaults(args, "--rules-file", testenv.OpenRules(c.tb))
+	}
 	p, ports := c.start("comet", name, append([]string{"serve"}, args...))
 	m := &Comet{Process: p, cloud: c, Listen: ports["listen"], Admin: ports["admin"], Gossip: ports["gossip"]}
 	m.hasStore = hasFlag(args, "--store") || hasFlag(args, "--store-dir")
 	c.comets = append(c.comets, m)
 	c.Seeds = append(c.Seeds, m.Gossip)
 	return m
+}
+
+// needsRules reports whether a comet with these flags starts only with a rules file.
+func needsRules(args []string) bool {
+	flags := []string{"--oort", "--jwt-secret-file", "--jwt-key-file", "--jwt-jwks-file", "--backend-cookie"}
+	return slices.ContainsFunc(flags, func(flag string) bool { return hasFlag(args, flag) })
 }
 
 // Comets starts n comets, named comet-1 and so on, with the same flags.

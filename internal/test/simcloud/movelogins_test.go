@@ -38,7 +38,7 @@ func withTokens(c *simcloud.Cloud, key string) func(*simcloud.CometConfig) {
 		cfg.PresenceChannels = []string{room}
 		cfg.Node = func(n *node.Config) {
 			n.Access = new(access.DefaultConfig())
-			n.Access.SecretFile = path
+			n.Access.SecretFile, n.Access.RulesFile = path, testenv.OpenRules(c)
 			n.Access.EndExpired = true
 			n.UserClaim = "sub"
 		}
@@ -162,10 +162,11 @@ func (b *cookieBackend) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 // takes is an option for comets that ask b about the cookie with this name.
-func (b *cookieBackend) takes(cookie string) func(*simcloud.CometConfig) {
+func (b *cookieBackend) takes(c *simcloud.Cloud, cookie string) func(*simcloud.CometConfig) {
 	return func(cfg *simcloud.CometConfig) {
 		cfg.Node = func(n *node.Config) {
 			n.Access = new(access.DefaultConfig())
+			n.Access.RulesFile = testenv.OpenRules(c)
 			n.Backend = backend.Config{URL: "https://app.example", Secret: "whsec_" + strings.Repeat("A", 32), Transport: b, Cookie: cookie}
 		}
 	}
@@ -179,13 +180,13 @@ func TestLoginByCookieMovesOnlyToACometThatTakesTheCookie(t *testing.T) {
 			t.Parallel()
 			simcloud.Test(t, func(c *simcloud.Cloud) {
 				b := new(cookieBackend)
-				old := c.AddComets(1, b.takes("login"))[0]
+				old := c.AddComets(1, b.takes(c, "login"))[0]
 				front := c.AddBalancer()
 				expiry := time.Now().Add(cookieLifetime)
 				ann := front.AddClient(client.LongPolling, []string{room}, func(cfg *client.Config) {
 					cfg.Header = http.Header{"Cookie": {"login=secret"}, "Origin": {"http://" + front.Addr(simcloud.BayeuxPort)}}
 				})
-				next := c.AddComets(1, b.takes(cookie))[0]
+				next := c.AddComets(1, b.takes(c, cookie))[0]
 				id := ann.ClientID()
 				time.Sleep(cookieLifetime / 2)
 				old.Stop()
