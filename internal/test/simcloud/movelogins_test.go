@@ -119,7 +119,8 @@ func TestTokenOfAMovedSessionReachesNoSubscriber(t *testing.T) {
 		c.AddBalancer()
 		ann := logIn(c, transport, "ann", time.Hour)
 		bob := logIn(c, transport, "bob", time.Hour, room)
-		next := c.AddComets(1, withTokens(c, presentKey))[0]
+		passesNote := func(cfg *simcloud.CometConfig) { cfg.Server.PublishExt = []string{"note"} }
+		next := c.AddComets(1, withTokens(c, presentKey), passesNote)[0]
 		id := ann.ClientID()
 		old.Stop()
 		c.Until("both sessions have moved", func() bool { return next.Arrivals() == 2 })
