@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The denials come by a reply or by the status of the repeated upgrade. Until they are certain, nobody else is moved.
+// The denials come by a reply or by the status of the new upgrade. Until they are certain, nobody else is moved.
 func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 	testenv.NeedRealTime(t)
 	t.Parallel()
@@ -28,13 +29,21 @@ func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newBayeuxComet(t, "a")
 			b := lopsidedFleet(t, a, newFakeComet(t, "c", deny))
-			for range 80 {
-				conn := b.dial("/cometd", b.affinityOf(a))
+			dialer := &websocket.Dialer{NetDialContext: testenv.Dialer(t)}
+			for i := range 80 {
+				cookies := b.browserOn(a, i) + "; " + strings.TrimPrefix(b.affinityOf(a), "Cookie: ")
+				conn := b.dial("/cometd", cookies)
 				writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 				go func() {
 					conn.SetReadDeadline(time.Time{})
-					if _, _, err := conn.ReadMessage(); err == nil {
-						conn.WriteMessage(websocket.TextMessage, []byte(handshakeBody))
+					if _, _, err := conn.ReadMessage(); err != nil {
+						return
+					}
+					next, _, err := dialer.Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {strings.TrimPrefix(cookies, "Cookie: ")}})
+					if err == nil {
+						defer next.Close()
+						next.WriteMessage(websocket.TextMessage, []byte(handshakeBody))
+						next.ReadMessage()
 					}
 				}()
 			}

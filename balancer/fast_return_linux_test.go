@@ -27,7 +27,7 @@ func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, 
 		<-gate
 		serve(w, r)
 	})
-	b = startWithComets(t, crowdConfig(), victim, survivor)
+	b = runBalancer(t, crowdConfig(), gossipOf(victim, survivor))
 	t.Cleanup(open)
 	return b, victim, survivor, open
 }

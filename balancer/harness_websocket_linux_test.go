@@ -243,6 +243,16 @@ func lopsidedFleet(t *testing.T, a, c *fakeComet) *testBalancer {
 	return startWithFastPathIf(t, true, cfg, a, c)
 }
 
+// lopsidedCluster is like lopsidedFleet, but the comets gossip, so a WebSocket that loses its session stays open.
+func lopsidedCluster(t *testing.T, a, c *fakeComet) *testBalancer {
+	t.Helper()
+	t.Parallel()
+	needsFastPath(t)
+	cfg := quickConfig()
+	cfg.Routing.SlowStart = 0
+	return runBalancer(t, cfg, gossipOf(a, c))
+}
+
 func (r *testBalancer) rebalance() {
 	r.t.Helper()
 	if err := r.Rebalance(); err != nil {

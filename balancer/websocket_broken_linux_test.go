@@ -150,6 +150,7 @@ func TestListedServerThatResetsConnectionsLosesTheSession(t *testing.T) {
 			a.resetWhile(&isDead)
 			end(s.comet)
 			s.expectFrame("2 402::session_unknown")
+			s.expectClosedAsOutdated()
 		})
 	}
 }

@@ -14,7 +14,7 @@ const (
 	socketWithoutSession
 	// socketResuming: it has left its comet, but the session goes on. Any of its messages leads to the next comet.
 	socketResuming
-	// socketStale: a handshake was refused after it had carried a session, so it is to be closed.
+	// socketStale: a handshake was refused while its upgrade may be outdated, so it is to be closed.
 	socketStale
 )
 
@@ -32,7 +32,7 @@ const (
 	socketLosesSession
 	// socketKeepsSession: its comet is lost or leaves, and other comets can go on with the session.
 	socketKeepsSession
-	// socketRefused: the comet has refused a handshake, perhaps for the age of the upgrade's credentials.
+	// socketRefused: the comet or the balancer has refused a handshake, perhaps for the age of the upgrade's credentials.
 	socketRefused
 )
 

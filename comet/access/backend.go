@@ -21,7 +21,7 @@ const (
 	blockedPause = 7 * time.Second
 )
 
-// deniedOutdated is no refusal: the cookie is that of an old upgrade, and the client is asked for its current one.
+// deniedOutdated is no refusal: the upgrade is old, and the client is asked for its current cookie.
 const deniedOutdated denialReason = "outdated"
 
 // deniedBlocked is counted as deniedUnavailable: a page has come in the backend's place.
@@ -31,13 +31,14 @@ const deniedBlocked denialReason = "blocked"
 func (p *Policy) identifyByCookie(m *comet.Message) (identity, denialReason) {
 	sent, current := m.HeadersSent()
 	login := p.cfg.Backend.LoginOf(m)
+	acceptsCookie := p.cfg.Backend.Cookie() != "" && m.OriginChecked()
 	switch {
+	case acceptsCookie && !current: // even without a cookie, because the user may have logged in since
+		return identity{}, deniedOutdated
 	case login.Header == "":
 		return identity{}, deniedMissing
 	case !m.OriginChecked():
 		return identity{}, deniedOrigin
-	case !current:
-		return identity{}, deniedOutdated
 	case len(login.Cookie) > maxCookie || len(login.Header) > maxLogin:
 		return identity{}, deniedTooLong
 	case !utf8.ValidString(login.Header): // JSON would make another cookie of it

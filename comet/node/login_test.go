@@ -90,9 +90,19 @@ func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
 		for age, want := range map[string]string{"50": succeeded, "10000": newConnection, "-1": newConnection, endpoint.UpgradeUsed: newConnection} {
 			a.dial(endpoint.RequestAge, age).say(hello, want)
 		}
-		visitor := a.dial(endpoint.RequestAge, endpoint.UpgradeUsed, "Cookie", "other=1")
-		visitor.say(hello, succeeded)
-		visitor.say(hello, succeeded)
+	})
+}
+
+// An anonymous user may have logged in since the upgrade. That changes nothing where the cookie would not be accepted.
+func TestAnonymousUserIsAskedForTheCurrentCookie(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) { c.Access.Anonymous = true })
+		page := a.dial("Cookie", "other=1")
+		page.say(hello, succeeded)
+		page.say(hello, newConnection)
+		a.dial(endpoint.RequestAge, endpoint.UpgradeUsed, "Cookie", "other=1").say(hello, newConnection)
+		a.dial(endpoint.RequestAge, endpoint.UpgradeUsed, "Origin", "").say(hello, succeeded)
 	})
 }
 

@@ -38,7 +38,8 @@ func TestRebalance(t *testing.T) {
 		}
 	}
 	for _, c := range all {
-		if n := c.Times("handshake"); n > 2 {
+		// A handshake fails if it crosses the close of the old WebSocket.
+		if n := c.Count(func(e peer.Event) bool { return e.Event == "handshake" && e.OK }); n > 2 {
 			t.Errorf("%s has had %d sessions", c.Name, n)
 		}
 	}

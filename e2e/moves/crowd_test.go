@@ -50,7 +50,7 @@ func (s *scene) unclosed(r *chaos.Report) {
 			s.Errorf("%d times a client's connection ended: %s", times, why)
 		}
 	}
-	for _, reason := range []string{"stopping", "draining", "comet_down", "client_stuck", "comet_stuck", "refused", "silent"} {
+	for _, reason := range []string{"stopping", "draining", "comet_down", "client_stuck", "comet_stuck", "refused", "silent", "outdated"} {
 		if n := s.front.Counter("halley_balancer_tunnels_closed_total", fmt.Sprintf("reason=%q", reason)); n > 0 {
 			s.Errorf("the balancer has closed %v WebSockets: %s", n, reason)
 		}

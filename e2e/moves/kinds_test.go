@@ -115,8 +115,8 @@ func hears(t *testing.T, c *peer.Client, what string) {
 	})
 }
 
-// outlive takes the only server from clients when there is another, and wants them to go on there over the sockets that
-// they have.
+// outlive takes the only server from clients when there is another, and wants them to go on there. They must learn of the loss from the
+// advice to handshake, and not from a closed WebSocket, after which they would pause.
 func outlive(t *testing.T, all []*peer.Client, how string, end func()) {
 	t.Helper()
 	before, at := marks(all), time.Now()
@@ -128,10 +128,15 @@ func outlive(t *testing.T, all []*peer.Client, how string, end func()) {
 		t.Logf("%s had a session again %v after its server was %s", c.Name, took, how)
 		hears(t, c, how)
 		if why := closed(c, before[c]); why != "" {
-			t.Errorf("the socket of %s was closed when its server was %s (%s):%s", c.Name, how, why, story(c, before[c], at))
+			t.Errorf("the connect of %s got no reply when its server was %s (%s):%s", c.Name, how, why, story(c, before[c], at))
 		}
 		usesWebSocket(t, c)
 	}
+}
+
+// closedAsOutdated is how many WebSockets a balancer has closed so that a new session gets the client's present login.
+func closedAsOutdated(b *cloud.Balancer) int {
+	return int(b.Counter("halley_balancer_tunnels_closed_total", `reason="outdated"`))
 }
 
 // A socket goes from comet to comet, whichever way these end. If it breaks then, its client finds the last of them, also
@@ -156,6 +161,9 @@ func outlivesComet(t *testing.T, h hosts) {
 		}
 		s.comets[i].Kill()
 	}
+	if n := closedAsOutdated(s.front); n != 0 {
+		t.Errorf("%d WebSockets were closed as outdated, want none among comets", n)
+	}
 	s.again(0)
 	found(t, s.door, all)
 }
@@ -176,6 +184,7 @@ func drain(t *testing.T, b *cloud.Balancer, comet string) {
 // answers.
 const quiet = 10 * time.Second
 
+// Among CometD servers, each new session begins on a new WebSocket.
 func outlivesServer(t *testing.T, h hosts) {
 	t.Helper()
 	first, addr := peer.StartServer(t, peer.JavaServer, "first", "127.0.0.1:0"), testenv.Addr(t)
@@ -196,6 +205,11 @@ func outlivesServer(t *testing.T, h hosts) {
 	front.Takes(first.URL)
 	rest()
 	outlive(t, all, "drained", func() { drain(t, front, addr) })
+	// Faye's client may be polling, and opens a new WebSocket for each session anyway.
+	cometdClients := slices.DeleteFunc(all, func(c *peer.Client) bool { return c.Project == "faye" })
+	if got, want := closedAsOutdated(front), 2*len(cometdClients); got < want {
+		t.Errorf("%d WebSockets were closed as outdated, want at least %d", got, want)
+	}
 }
 
 // A client whose connection breaks while its server lives goes on with its session, on a new socket that says nothing of

@@ -93,6 +93,9 @@ func (d *Dialogue) TakeConnect() (id string) {
 	return id
 }
 
+// HoldsConnect reports whether the client waits for the reply to a /meta/connect.
+func (d *Dialogue) HoldsConnect() bool { return d.connectID != "" }
+
 // Readable reports whether what the client sends can be read.
 func (d *Dialogue) Readable() bool { return !d.broken }
 
