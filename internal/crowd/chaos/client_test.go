@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -252,6 +253,32 @@ func TestSocketEndsDuringAPause(t *testing.T) {
 		}
 		if o := r.Total; o.Resumed != cfg.Clients || o.Handshakes != 0 || o.Back.Max < 1000 || o.Back.Max >= 3000 {
 			t.Errorf("%+v", o)
+		}
+	})
+}
+
+// A balancer closes the WebSocket of a lost session after its advice to handshake.
+func TestHandshakeThatCrossesACloseCostsNothing(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		f.Last = func(answer string) bool { return strings.Contains(answer, "402::") }
+		c := newLoneClient(t, Kind{Like: LikeJavaScript, Transport: crowd.WebSocket}, nil)
+		ctx, cancel := context.WithTimeout(testenv.Context(t), time.Minute)
+		defer cancel()
+		dialer, err := crowd.NewDialer(ctx, f.URL, nil, "", networkDelay)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.ctx, c.run.dialer, c.Link = ctx, dialer, nil
+		c.ID, c.everConnected = "lost", true
+		defer c.HangUp()
+		c.failure = c.tryConnect(stepConnect)
+		if !c.connectWithRetries() {
+			t.Fatal(c.failure)
+		}
+		if handshakes, took := c.run.tally.handshakes.Load(), c.run.now(); handshakes != 1 || took >= backoffStep {
+			t.Errorf("the client is back after %v, with %d handshakes; want one, and no pause", took, handshakes)
 		}
 	})
 }
