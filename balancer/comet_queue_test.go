@@ -137,7 +137,7 @@ func TestQueueTimeIsOver(t *testing.T) {
 			}
 		}
 		check("over time", b.post(batch, "Origin: https://page.example"))
-		if got := b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(connectBody("1", session))); !strings.HasPrefix(got.body, "/**/cb([{") {
+		if got := b.get("/cometd?jsonp=cb&message="+url.QueryEscape(connectBody("1", session)), "Referer: https://page.example/"); !strings.HasPrefix(got.body, "/**/cb([{") {
 			t.Errorf("a script: %s", got.body)
 		}
 		if got := b.get("/page"); got.status != http.StatusServiceUnavailable || got.header.Get("Retry-After") == "" {

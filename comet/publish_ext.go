@@ -34,19 +34,19 @@ func checkPublishExt(name string) error {
 
 // SetExt changes a key in the message's ext object. An empty value removes it. Subscribers get the key whatever
 // [Config.PublishExt] says.
-func (m *Message) SetExt(key string, value bayeux.RawJSON) {
+func (m Message) SetExt(key string, value bayeux.RawJSON) {
 	m.Message.SetExt(key, value)
-	if m.sentExt != "" {
-		m.sentExt = m.sentExt.With(key, "")
+	if m.sentExt != nil {
+		*m.sentExt = m.sentExt.With(key, "")
 	}
 }
 
 // extOfClient returns what a client has put into the ext of m, which may be nil.
 func (m *Message) extOfClient() bayeux.RawJSON {
-	if m == nil {
+	if m == nil || m.sentExt == nil {
 		return ""
 	}
-	return m.sentExt
+	return *m.sentExt
 }
 
 // extMember is a member of an ext. Its value tells what a client has sent from what a callback has put into a whole new ext.

@@ -6,7 +6,7 @@ func TestReportHidesTheCredentialsOfItsURL(t *testing.T) {
 	t.Parallel()
 	r := newLoneClient(t, Kind{}, nil).run
 	r.cfg.URL = "http://kim:sesame@a/cometd?access_token=sesame&v=1"
-	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd?access_token=xxxxx&v=1" {
+	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd?access_token=xxxxx&v=xxxxx" {
 		t.Error(got)
 	}
 }

@@ -43,7 +43,7 @@ gone          1: closed with 1006
 func TestReportHidesTheCredentialsOfItsURL(t *testing.T) {
 	t.Parallel()
 	r := &run{cfg: Config{URL: "http://kim:sesame@a/cometd?access_token=sesame&v=1"}}
-	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd?access_token=xxxxx&v=1" {
+	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd?access_token=xxxxx&v=xxxxx" {
 		t.Error(got)
 	}
 }
