@@ -77,8 +77,12 @@ func TestJSONPObeysOrigins(t *testing.T) {
 			{"/cometd/client.js", "Referer: https://other.example/chat", 200}, // where Faye serves its client
 			{"/page", "Referer: https://other.example/chat", 200},
 		} {
-			if got := r.get(c.path, c.header); got.status != c.want {
+			got := r.get(c.path, c.header)
+			if got.status != c.want {
 				t.Errorf("%+v: status %d", c, got.status)
+			}
+			if caching := got.header.Get("Cache-Control"); c.want == 403 && caching != "no-store" {
+				t.Errorf("%+v: got Cache-Control %q, want no-store", c, caching)
 			}
 		}
 		if n := passed.Load(); n != 2 {

@@ -258,3 +258,13 @@ func TestPatternNeedsTheConsentOfTheAuthorizersThatItCovers(t *testing.T) {
 		subscribe("/games/**", `"successful":true`)
 	})
 }
+
+// No pattern brings the messages of a service.
+func TestAuthorizerOfAServiceGuardsNoPattern(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.channel("/service/admin").AddAuthorizer(GrantTo(0))
+		mustHold(t, f.post(f.connected(), `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/**"}]`), `"successful":true`)
+	})
+}

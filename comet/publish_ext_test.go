@@ -45,6 +45,21 @@ func TestSubscribersGetOnlyTheNamedFieldsOfAnExt(t *testing.T) {
 	})
 }
 
+// Only the comet that takes a publish from a client knows which fields its program has added.
+func TestExtIsFilteredBeforeItLeavesForAnotherComet(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, cloud := startCloud(t, withSignature)
+		peer, client := f.peer(cloud), f.connected("/room")
+		mustHold(t, f.post(peer, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/room"}]`), `"successful":true`)
+		f.deliveredExt(client, `{"csrf":"sesame","signature":1}`)
+		mustHold(t, f.post(peer, connectBody), `"ext":{"signature":1}`)
+
+		f.post(peer, `[{"channel":"/room","clientId":"%","data":2,"ext":{"trace":7}}]`)
+		mustHold(t, f.post(client, connectBody), `"ext":{"trace":7}`)
+	})
+}
+
 func TestProgramSeesTheWholeExtAndMayAddToIt(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

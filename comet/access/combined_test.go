@@ -26,8 +26,13 @@ func (ownPolicy) PrepareSubscribes(_ *comet.Session, channels []string, _ *comet
 	return channels
 }
 
+func (ownPolicy) CanCreate(_ *comet.Session, channel string, _ *comet.Message) comet.Decision {
+	return comet.Decision{Allowed: channel != "/open/new", Reason: "own"}
+}
+
 func (p ownPolicy) CanSubscribe(_ *comet.Session, channel string, m *comet.Message) comet.Decision {
-	if _, isOwn := m.Prepared().([]string); !isOwn && m.Prepared() != nil {
+	// A renewal asks again, and prepares nothing.
+	if _, isOwn := m.Prepared().([]string); !isOwn && (m.Prepared() != nil || m.Channel == bayeux.MetaSubscribe) {
 		p.t.Errorf("the program's policy finds %T prepared", m.Prepared())
 	}
 	return comet.Decision{Allowed: channel != "/open/own", Reason: "own"}
@@ -103,6 +108,7 @@ func TestTokensRulesAndTheProgramsPolicyAddUp(t *testing.T) {
 				}
 				ann.send([]client.Request{client.SubscribeRequest("/open/a"), client.SubscribeRequest("/open/own"), client.SubscribeRequest("/closed")},
 					succeeded, "403:own:", "403:denied_by_not_granting:")
+				ann.send(publishes("/open/new"), "403:own:channel_create_denied")
 				// What the program refuses does not count towards the limit.
 				ann.send(publishes("/open/own", "/closed", "/open/a", "/open/a", "/open/a"), "403:own:", "403:denied_by_not_granting:", succeeded, succeeded, "429:")
 
@@ -139,6 +145,9 @@ func TestSecondAccessPolicyAddsToTheFirst(t *testing.T) {
 			open.Install(s)
 		})
 		g.visit(client.WebSocket, nil, "").out()
+		ann := g.logIn(nil)
+		ann.in()
+		ann.send(renewal(t, nil), "403:unsupported:") // A new token would get past the second policy.
 	})
 }
 

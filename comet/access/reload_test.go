@@ -1,6 +1,7 @@
 package access
 
 import (
+	"crypto/ecdsa"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/MicahParks/jwkset"
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
@@ -175,5 +177,88 @@ func TestKeyThatAProviderWithdrawsEndsItsSessions(t *testing.T) {
 		provider.body.Store(others)
 		time.Sleep(2 * fetchPause)
 		g.expectSession("after the withdrawal", s, sessionnote.KeyRemoved)
+	})
+}
+
+// Neither a key that one reading lacks nor the token's age is a reason, even while the sessions of another key end.
+func TestRemovedKeyEndsNoOtherSession(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		jwkOf := func(k *ecdsa.PrivateKey) jwkset.JWKMarshal { return jwk(&k.PublicKey, jwkset.JWKMetadataOptions{}) }
+		lastKey := mustEC()
+		kept, removed, last := jwkOf(ecKey), jwkOf(mustEC()), jwkOf(lastKey)
+		path := file(t, "keys", set(kept, removed, last))
+		g := guard(t, func(c *Config) { c.JWKSFile, c.EndExpired, c.Leeway = path, false, 0 })
+		expired := g.connected(extWith(token(t, jwt.MapClaims{"exp": time.Now().Add(2 * time.Second).Unix()})))
+		cutOff := g.connected(extWith(sign(t, jwt.SigningMethodES256, lastKey, withClaims(nil), nil)))
+
+		for _, keys := range [][]byte{set(kept, last), set(kept), set(kept, last)} {
+			overwrite(t, path, string(keys))
+			awaitReload()
+		}
+		g.expectSession("with an expired token", expired, "")
+		g.expectSession("with the key that one reading lacked", cutOff, "")
+	})
+}
+
+func TestChangedRulesJudgeEachUserByTheClaims(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		path := file(t, "rules", []byte(openRules("/staff")))
+		g := guard(t, func(c *Config) { c.KeyFile, c.RulesFile = file(t, "ec.pem", ecPublic), path })
+		staff := g.connected(extWith(token(t, jwt.MapClaims{"role": "staff"})), "/staff")
+		guest := g.connected(extWith(token(t, jwt.MapClaims{"role": "guest"})), "/staff")
+		overwrite(t, path, "rules: [{channel: /staff, allow: [subscribe], claims: [{name: role, equals: staff}]}]")
+		awaitReload()
+		awaitReload()
+		g.expectSession("with the claim", staff, "", "/staff")
+		g.expectSession("without the claim", guest, sessionnote.Revoked)
+	})
+}
+
+// generousPolicy allows subscribes beyond the rules.
+type generousPolicy struct{ *Policy }
+
+func (generousPolicy) CanSubscribe(*comet.Session, string, *comet.Message) comet.Decision {
+	return comet.Allow()
+}
+
+func TestChangedRulesSpareWhatTheyNeverDecided(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		path := file(t, "rules", []byte(openRules("/news", "/sport")))
+		g := guardBy(t, func(p *Policy, s *comet.Server) {
+			p.Install(s)
+			s.SetPolicy(generousPolicy{p})
+		}, func(c *Config) { c.RulesFile = path })
+		remote, local := g.connected(understandsRevocations, "/extra", "/sport"), g.server.NewLocalSession()
+		if err := local.Handshake(""); err != nil {
+			t.Fatal(err)
+		}
+		if err := local.Subscribe("/sport", func(*bayeux.Message) {}); err != nil {
+			t.Fatal(err)
+		}
+		overwrite(t, path, openRules("/news"))
+		awaitReload()
+		awaitReload()
+		g.expectSession("a client", remote, "", "/extra")
+		if s := local.Session(); s == nil || !s.Subscribed("/sport") {
+			t.Error("the local session has lost its subscription, want it kept")
+		}
+	})
+}
+
+func TestRulesThatAreNestedTooDeeplyLeaveTheFormerOnes(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		path := file(t, "rules", []byte(openRules("/news")))
+		g := guard(t, func(c *Config) { c.RulesFile = path })
+		overwrite(t, path, "rules: "+strings.Repeat("[", 300)+strings.Repeat("]", 300))
+		awaitReload()
+		awaitReload()
+		if got := fmt.Sprint(g.logged.All()); !strings.Contains(got, path) || !strings.Contains(got, "more than 100 levels") {
+			t.Errorf("got the log %.1000s, want the file's name and the limit", got)
+		}
+		g.expectSession("after the reload", g.connected("{}", "/news"), "", "/news")
 	})
 }

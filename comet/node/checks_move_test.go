@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // gameChecks writes a secret and rules for /games, and returns their configuration.
@@ -118,4 +119,52 @@ func TestSessionsMoveOnlyIfTheProgramsPolicyDeclaresIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// reluctantPolicy lets only ann's session leave, or only hers arrive.
+type reluctantPolicy struct {
+	comet.DefaultPolicy
+	refusesToSave bool
+}
+
+func (p reluctantPolicy) SaveLogin(s *comet.Session) (string, bool) {
+	user := access.ClaimsOf(s).Text("sub")
+	return user, !p.refusesToSave || user == "ann"
+}
+
+func (p reluctantPolicy) RestoreLogin(_ *comet.Session, user string) bool {
+	return p.refusesToSave || user == "ann"
+}
+
+func TestProgramsPolicyMayRefuseAMoveBesideTokens(t *testing.T) {
+	t.Parallel()
+	for name, refusesToSave := range map[string]bool{"on leaving": true, "on arrival": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simcloud.Test(t, func(c *simcloud.Cloud) {
+				ann, troll := restartUnder(c, func(cfg *simcloud.CometConfig) {
+					cfg.Node = func(n *node.Config) { n.Access = gameChecks(c) }
+					cfg.Setup = func(server *comet.Server) { server.SetPolicy(reluctantPolicy{refusesToSave: refusesToSave}) }
+				})
+				if ann.Handshakes() != 1 || troll.Handshakes() != 2 {
+					c.Errorf("the clients have begun %d and %d sessions, want 1 and 2", ann.Handshakes(), troll.Handshakes())
+				}
+			})
+		})
+	}
+}
+
+func TestNodeOffersItsAccessPolicy(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		for checks, want := range map[*access.Config]bool{gameChecks(t): true, nil: false} {
+			n, err := node.New(node.Config{URL: local, Access: checks})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := n.Access() != nil; got != want {
+				t.Errorf("the node offers a policy: %t, want %t", got, want)
+			}
+		}
+	})
 }

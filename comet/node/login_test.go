@@ -93,6 +93,27 @@ func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
 	})
 }
 
+func TestRemovedKeyEndsNoLoginByCookie(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		key := filepath.Join(t.TempDir(), "key")
+		writeKey := func(letter string) {
+			if err := os.WriteFile(key, []byte(strings.Repeat(letter, 32)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		writeKey("a")
+		a := newApplication(t, func(c *node.Config) { c.Access.SecretFile = key })
+		ann := a.login(hello)
+		writeKey("b")
+		a.post(ann.connect(), succeeded) // It is held for longer than two readings take.
+		if applied := a.logged.FilterMessageSnippet("removed keys applied").Len(); applied != 1 {
+			t.Errorf("the removal was applied %d times, want once", applied)
+		}
+		a.post(ann.subscribe("/staff"), succeeded)
+	})
+}
+
 // An anonymous user may have logged in since the upgrade. That changes nothing where the cookie would not be accepted.
 func TestAnonymousUserIsAskedForTheCurrentCookie(t *testing.T) {
 	t.Parallel()

@@ -190,3 +190,16 @@ func FuzzRouteLogin(f *testing.F) {
 		}
 	})
 }
+
+func TestListedServerIsKnownAsACometOnceItSaysSo(t *testing.T) {
+	t.Parallel()
+	s := Snapshot{Comets: gossiping(2)}
+	listed := s.Comets[1]
+	listed.Gossips = false
+	for _, hasApplication := range []bool{true, false} {
+		listed.NoteApplication(hasApplication)
+		if got := s.HasOtherServers(); got != hasApplication {
+			t.Errorf("it may have an application: %t; got other servers: %t, want the same", hasApplication, got)
+		}
+	}
+}

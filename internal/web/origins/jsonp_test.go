@@ -34,6 +34,7 @@ func TestAllowsJSONP(t *testing.T) {
 		{list, "", "", "", false},
 		{list, "", "cross-site", "https://app.example", true},
 		{list, "", "", "https://other.example", false},
+		{list, "https://app.example/", "cross-site", "https://other.example", false}, // The Origin counts before the Referer.
 		{"null", "", "cross-site", "", true},
 		{"*", "https://other.example/", "cross-site", "", true},
 		{"*", "", "", "", true},
