@@ -16,8 +16,12 @@ const maxLogged = 200
 
 // logRefusedHandshake names the user only if the token's signature was good; claims is nil otherwise.
 func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims Claims, why denialReason) {
+	hint := zap.Skip()
+	if why == deniedAudience && len(p.cfg.Audience) == 0 {
+		hint = zap.String("hint", "the token names an audience; set jwt-audience if it is meant for this application")
+	}
 	p.refusals.Log(p.log, zap.WarnLevel, "handshake refused",
-		zap.String("reason", string(why)), p.userField(claims), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", m.RemoteAddr()))
+		zap.String("reason", string(why)), p.userField(claims), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", m.RemoteAddr()), hint)
 }
 
 // logEndedLogin takes the place of the line about the refused handshake, whose limit it shares.

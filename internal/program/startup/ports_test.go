@@ -80,7 +80,7 @@ func TestRefusesASocketThatExposesALoopbackSetting(t *testing.T) {
 		noEnv := func(string) (string, bool) { return "", false }
 		status := program.Run(t.Context(), cli.Call{Args: strings.Fields("serve " + c.flags), LookupEnv: noEnv, Stdout: io.Discard, Stderr: &said})
 		wantStatus := 2 * min(c.refusals, 1)
-		if status != wantStatus || strings.Count(said.String(), "ListenStream=") != c.refusals {
+		if status != wantStatus || strings.Count(said.String(), "then ListenStream=") != c.refusals {
 			t.Errorf("%+v: got the status %d and %q, want %d", c, status, said.String(), wantStatus)
 		}
 	}
