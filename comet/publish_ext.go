@@ -49,7 +49,7 @@ func (m *Message) extOfClient() bayeux.RawJSON {
 	return *m.sentExt
 }
 
-// extMember is a member of an ext. Its value tells what a client has sent from what a callback has put into a whole new ext.
+// extMember is a member of an ext.
 type extMember struct {
 	name  string
 	value bayeux.RawJSON
@@ -58,21 +58,21 @@ type extMember struct {
 // withoutPrivateExt returns a publish without the members of its ext that are meant only for this comet. clientExt is the ext
 // as a remote client sent it, or empty. The function never changes m, which a listener may have kept.
 func (s *Server) withoutPrivateExt(m *bayeux.Message, clientExt bayeux.RawJSON) *bayeux.Message {
-	isPrivate := map[extMember]bool{}
-	clientExt.Members(func(name string, value bayeux.RawJSON) {
+	isPrivate := map[string]bool{}
+	clientExt.Members(func(name string, _ bayeux.RawJSON) {
 		if name != binaryExt && !slices.Contains(s.cfg.PublishExt, name) {
-			isPrivate[extMember{name, value}] = true
+			isPrivate[name] = true
 		}
 	})
 	var kept []extMember
 	hasRemoved := false
 	m.Raw.Field("ext").Members(func(name string, value bayeux.RawJSON) {
 		// With resume.Ext, any publisher could move the positions of subscribers.
-		if member := (extMember{name, value}); name == resume.Ext || isPrivate[member] {
+		if name == resume.Ext || isPrivate[name] {
 			hasRemoved = true
 			s.removedExt.logOnce(s.log, name)
 		} else {
-			kept = append(kept, member)
+			kept = append(kept, extMember{name, value})
 		}
 	})
 	if hasRemoved {

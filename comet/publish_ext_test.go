@@ -65,8 +65,8 @@ func TestProgramSeesTheWholeExtAndMayAddToIt(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, nil)
 		f.AddExtension(Extension{Incoming: func(m *Message) bool {
-			if m.Channel == "/room" {
-				m.SetExt("trace", "7")
+			if m.ExtField("csrf") != "" {
+				m.Set("ext", `{"csrf":"\u0073esame","rank":3,"trace":7}`) // as if it had decoded and encoded the ext
 			}
 			return true
 		}})
@@ -78,7 +78,7 @@ func TestProgramSeesTheWholeExtAndMayAddToIt(t *testing.T) {
 		})
 		id := f.connected("/room")
 		mustBe(t, f.deliveredExt(id, `{"csrf":"sesame","rank":3}`), `{"trace":7,"rank":3}`)
-		mustHold(t, string(receive(t, "the listener's message", kept).Ext), "sesame")
+		mustHold(t, string(receive(t, "the listener's message", kept).Ext), "csrf")
 
 		local := f.NewLocalSession()
 		if err := local.Handshake(""); err != nil {

@@ -26,6 +26,7 @@ func TestSettingsThatWouldLeakAreRefused(t *testing.T) {
 		"a cluster with a secret": {gossip, "secret," + jwtSecret, nil},
 		"everything, with rules":  {gossip + links + cookie + tokens + rules, jwtSecret, nil},
 		"gossip on loopback":      {gossip, "", []string{noKey, "openssl rand -hex 32"}},
+		"two unset variables":     {gossip, ",", []string{"only commas"}},
 		"the public secret":       {gossip, jwtSecret + ",loopback", []string{"HALLEY_OORT_SECRET: accepts the public word"}},
 		"a password with a comma": {"name: a", "k7," + jwtSecret, []string{"HALLEY_OORT_SECRET: is split at its commas"}},
 		"tokens":                  {tokens, "", []string{noRules, "other users' channels", perimeter.OpenRules}},

@@ -3,6 +3,7 @@ package access
 import (
 	"crypto/ecdsa"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -260,5 +261,23 @@ func TestRulesThatAreNestedTooDeeplyLeaveTheFormerOnes(t *testing.T) {
 			t.Errorf("got the log %.1000s, want the file's name and the limit", got)
 		}
 		g.expectSession("after the reload", g.connected("{}", "/news"), "", "/news")
+	})
+}
+
+func TestRulesThatStayInForceApplyWhenTheirFileBreaks(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		path := file(t, "rules.yaml", []byte(openRules("/a", "/b")))
+		session := guard(t, func(c *Config) { c.RulesFile = path }).connected(understandsRevocations, "/a", "/b")
+		for _, text := range []string{openRules("/a"), "rules: ["} {
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(watchPeriod)
+		}
+		time.Sleep(time.Minute)
+		if got := session.Subscriptions(); len(got) != 1 {
+			t.Errorf("the session has the subscriptions %q, want only /a", got)
+		}
 	})
 }

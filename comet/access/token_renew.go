@@ -75,10 +75,10 @@ func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, 
 	return who, why
 }
 
-// lastingClaims returns the claims without those that differ in every token.
+// lastingClaims returns the claims without those that differ in every token: the standard's, OpenID Connect's and Entra's.
 func lastingClaims(all Claims) Claims {
 	lasting := maps.Clone(all)
-	for _, name := range []string{"exp", "nbf", "iat", "jti"} {
+	for _, name := range []string{"exp", "nbf", "iat", "jti", "at_hash", "uti", "aio", "rh"} {
 		delete(lasting, name)
 	}
 	return lasting

@@ -39,7 +39,10 @@ func Parse(data []byte, options ...parser.Option) (file *ast.File, err error) {
 	if file, err = parser.Parse(tokens, 0, options...); err != nil {
 		return nil, err
 	}
-	e := &expansion{anchors: anchors{}}
+	e := &expansion{definitions: definitions{}}
+	for _, doc := range file.Docs {
+		ast.Walk(e.definitions, doc)
+	}
 	for _, doc := range file.Docs {
 		ast.Walk(expander{expansion: e}, doc)
 	}
@@ -72,11 +75,22 @@ func checkMarks(data []byte) error {
 	return nil
 }
 
+// definitions has all values of each anchor in a file. An alias counts as all of them, whichever the decoder will take.
+type definitions map[string][]ast.Node
+
+func (d definitions) Visit(node ast.Node) ast.Visitor {
+	if anchor, ok := node.(*ast.AnchorNode); ok {
+		name := anchor.Name.GetToken().Value
+		d[name] = append(d[name], anchor.Value)
+	}
+	return d
+}
+
 // expansion is what the expanders of one file share.
 type expansion struct {
-	anchors    anchors
-	aliasBytes int
-	err        error
+	definitions definitions
+	aliasBytes  int
+	err         error
 }
 
 // expander protects the decoder. It walks a file with each alias replaced by its value, since a few lines of aliases can
@@ -97,13 +111,15 @@ func (e expander) Visit(node ast.Node) ast.Visitor {
 	switch n := node.(type) {
 	case *ast.SequenceNode, *ast.MappingNode:
 		e.depth++
-	case *ast.AnchorNode:
-		e.anchors[n.Name.GetToken().Value] = n.Value
 	case *ast.AliasNode:
 		e.alias = cmp.Or(e.alias, n.GetToken())
 		e.depth++ // An alias can name itself.
 		if e.depth <= maxDepth {
-			ast.Walk(e, e.anchors[n.Value.GetToken().Value])
+			for _, value := range e.definitions[n.Value.GetToken().Value] {
+				if e.err == nil {
+					ast.Walk(e, value)
+				}
+			}
 			return nil
 		}
 	}

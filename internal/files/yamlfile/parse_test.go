@@ -57,6 +57,7 @@ func TestFilesThatWouldExhaustMemoryAreRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ text, want string }{
 		"doubling lists":        {"- &a0 [x]\n" + numbered("- &a%d [*a%d, *a%[2]d]\n", 40), "aliases that stand for more than 4 MiB"},
+		"redefined anchors":     {"- &o\n  - &a0 x\n" + numbered("  - &a%d x%d\n", 40) + numbered("- &a%d [*o, *a%d, *a%[2]d]\n", 40), "aliases that stand for more than 4 MiB"},
 		"doubling merges":       {"- &a0 {k: v}\n" + numbered("- &a%d {<<: [*a%d, *a%[2]d]}\n", 30), "aliases that stand for more than 4 MiB"},
 		"a long text, repeated": {"- &a " + strings.Repeat("x", 10_000) + strings.Repeat("\n- *a", 500), "aliases that stand for more than 4 MiB"},
 		"a chain of aliases":    {"- &a0 [x]\n" + numbered("- &a%d [*a%d]\n", 200), "more than 100 levels"},
