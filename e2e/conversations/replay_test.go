@@ -29,6 +29,7 @@ func start(t *testing.T, server string) string {
 	if server == mounted {
 		cfg := comet.DefaultConfig()
 		cfg.Name, cfg.Timeout = "truth", holdTime
+		cfg.PublishExt = []string{passedExt}
 		server, err := comet.New(cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -36,10 +37,13 @@ func start(t *testing.T, server string) string {
 		return cloud.Mount(t, server, testenv.Addr(t))
 	}
 	if server == ours {
-		return cloud.New(t).Comet("truth", "--timeout", holdTime.String()).URL()
+		return cloud.New(t).Comet("truth", "--timeout", holdTime.String(), "--publish-ext", passedExt).URL()
 	}
 	return peer.StartReference(t, server, holdTime) + cloud.Path
 }
+
+// passedExt is the field in ext that the recorded subscribers get.
+const passedExt = "e"
 
 // Each server answers what was recorded of it.
 func TestReplay(t *testing.T) {
