@@ -2,9 +2,6 @@ package comet
 
 import (
 	"strconv"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/mailbox"
@@ -138,23 +135,9 @@ func (s *session) confirmCountLocked(count ack, overHTTP bool) {
 	if !count.given {
 		count.number = -1
 	}
-	if lost := s.mailbox.Resume(count.number, overHTTP); lost > 0 {
-		s.srv.reportLostOnLink(s, lost)
-	}
+	s.mailbox.Resume(count.number, overHTTP)
 	s.mailboxChangedLocked()
 	s.wakeDeliveryLocked()
-}
-
-// reportLostOnLink counts messages that were lost with a link's connection, because too many
-// were on their way to be kept. It may be called under locks.
-func (s *Server) reportLostOnLink(to *session, messages int) {
-	s.countDropped(dropForgotten, messages)
-	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
-		s.flusher.Schedule(logTask(func() {
-			s.log.Warn("messages were lost when the connection to another comet broke", zap.String("reason", string(dropForgotten)),
-				zap.String("session", shortID(to.id)), zap.Int("messages", messages), zap.Int("suppressed", suppressed))
-		}))
-	}
 }
 
 // offersReceipts reports whether a link's handshake offers to count received messages.

@@ -249,7 +249,7 @@ func (f *fixture) counting() *wsClient {
 	c := f.ws()
 	c.say(countingHandshake)
 	shaken := c.hear()
-	mustHold(f.tb, shaken, `},"halley.received":0}`)
+	mustHold(f.tb, shaken, `},"halley.received":0,`)
 	c.id = clientID(f.tb, shaken)
 	c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
 	mustHold(f.tb, c.hear(), `"successful":true`)
@@ -354,7 +354,7 @@ func TestRefusedMessageForgetsNoOther(t *testing.T) {
 	})
 }
 
-// A full queue evicts a link's oldest unconfirmed messages. They count as dropped only if the link then misses them.
+// A full queue evicts a link's oldest unconfirmed messages. A link that then lacks one must handshake again.
 func TestMessagesOnTheirWayAreBounded(t *testing.T) {
 	t.Parallel()
 	bothWays(t, func(t *testing.T) {
@@ -376,18 +376,12 @@ func TestMessagesOnTheirWayAreBounded(t *testing.T) {
 		}
 		publish(f, publisher, "/b", 20)
 		c.hears(20, 20)
-		if lost := f.drops(dropForgotten); lost != 0 {
-			t.Errorf("%v lost, though all have come", lost)
-		}
 		c.Close()
 		f.settled(c.id)
-		kept := f.kept(c.id)
-		body := f.post(c.id, hasReceived(10))
-		if n := strings.Count(body, `"data"`); n != kept || !strings.Contains(body, `"data":20}`) {
-			t.Errorf("%d messages came again, %d were kept: %s", n, kept, body)
-		}
-		if lost := f.drops(dropForgotten); int(lost) != 11-kept {
-			t.Errorf("%v lost, %d kept", lost, kept)
+		mustHold(t, f.post(c.id, hasReceived(19)), `"data":19}`, `"data":20}`)
+		for i := range 20 {
+			publish(f, publisher, "/b", 21+i)
+			mustHold(t, f.post(c.id, hasReceived(21+i)), `"data"`)
 		}
 	})
 }
@@ -404,7 +398,6 @@ func TestAnswerFitsTheLink(t *testing.T) {
 		for range 5 {
 			publish(f, publisher, "/b", `"`+strings.Repeat("x", 300)+`"`)
 		}
-		publish(f, publisher, "/b", `"`+strings.Repeat("x", 3000)+`"`) // more than it takes
 		got := 0
 		for got < 5 {
 			answer := f.post(id, hasReceived(got))
@@ -413,9 +406,6 @@ func TestAnswerFitsTheLink(t *testing.T) {
 				t.Fatalf("%d messages in %d bytes", n, len(answer))
 			}
 			got += n
-		}
-		if dropped := f.drops(dropTooLarge); dropped != 1 {
-			t.Errorf("%v messages counted", dropped)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (s *session) askForAckLocked() {
 // needed to resume, and take room like queued ones.
 func (s *session) mayEvictLocked() bool {
 	hasIntactSocket := s.sock != nil && s.mailbox.Flowing()
-	return s.usesReceiptsLocked() && (s.peer || hasIntactSocket)
+	return s.usesReceiptsLocked() && hasIntactSocket
 }
 
 // hasSuccessfulField reports whether a message looks like a reply, as the result of a remote call does.

@@ -136,6 +136,8 @@
 //     whole batches, and the link skips as many messages as it has of them. (So the application there must not take
 //     messages out of the link's queue.) A message that the link cannot read is given up with the rest of its batch, which
 //     is logged; only then can some come twice. If the peer has the ack extension off, the messages in transit are lost.
+//   - Where a link to a Halley comet has missed messages nevertheless, [Comet].Missed learns of their channels before the link counts as
+//     joined or the channels as confirmed. Those channels stay observed for a minute. See "halley.missed" in internal/gaps.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake and PeerGone neither block nor call the [Comet]. PeerMessage and PeerSubscribed call

@@ -14,17 +14,18 @@ type EndReason string
 
 // The reasons why a session ends.
 const (
-	Disconnected EndReason = "disconnected"         // the client said goodbye
-	TimedOut     EndReason = "timed_out"            // the client stopped connecting
-	Drained      EndReason = "drained"              // the comet was shutting down, and sent the client elsewhere
-	Moved        EndReason = "moved"                // the session goes on at another comet
-	QueueFull    EndReason = "queue_full"           // the client read more slowly than messages arrived
-	TokenExpired EndReason = "token_expired"        // the client did not renew its token in time
-	KeyRemoved   EndReason = "key_removed"          // the key that had signed its token was removed
-	LoginExpired EndReason = "login_expired"        // the lifetime that the backend gave to a cookie was over
-	LoggedOut    EndReason = "logged_out"           // the backend ended the user's sessions
-	Revoked      EndReason = "subscription_revoked" // a subscription was withdrawn, and the client could not be told otherwise
-	ByServer     EndReason = "ended_by_server"      // any other decision of the comet or the embedding program
+	Disconnected   EndReason = "disconnected"         // the client said goodbye
+	TimedOut       EndReason = "timed_out"            // the client stopped connecting
+	Drained        EndReason = "drained"              // the comet was shutting down, and sent the client elsewhere
+	Moved          EndReason = "moved"                // the session goes on at another comet
+	QueueFull      EndReason = "queue_full"           // the client read more slowly than messages arrived
+	MissedMessages EndReason = "missed_messages"      // the session may have missed a message
+	TokenExpired   EndReason = "token_expired"        // the client did not renew its token in time
+	KeyRemoved     EndReason = "key_removed"          // the key that had signed its token was removed
+	LoginExpired   EndReason = "login_expired"        // the lifetime that the backend gave to a cookie was over
+	LoggedOut      EndReason = "logged_out"           // the backend ended the user's sessions
+	Revoked        EndReason = "subscription_revoked" // a subscription was withdrawn, and the client could not be told otherwise
+	ByServer       EndReason = "ended_by_server"      // any other decision of the comet or the embedding program
 )
 
 // Refusal describes a refused handshake whose user is known for certain.

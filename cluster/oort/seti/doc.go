@@ -4,7 +4,7 @@
 // # Guarantees
 //
 //   - A message reaches each session of its user at most once, subscribed or not, and nobody else. It is never kept.
-//     The messages of one sender keep their order.
+//     The messages of one sender keep their order. If a link has lost some, the sessions of their users end when it is back.
 //   - Other comets hear of a user's first session here, and of the end of the last, within 50 ms and the time on the
 //     network. Until then, a message from a comet that knows the user from elsewhere misses the new session. A message
 //     for a user that nobody knows goes to all comets.

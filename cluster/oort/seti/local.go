@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/gaps"
 )
 
 // pendingUserAttribute holds the user of a session whose handshake has not been accepted yet.
@@ -16,6 +17,7 @@ const pendingUserAttribute = "halley.seti"
 type association struct {
 	user  string
 	index int
+	since gaps.Stamp
 }
 
 // Associate makes a session one of the user's, until it ends. A session has one user: a later call replaces the earlier
@@ -45,7 +47,7 @@ func (s *Seti) associateLocked(user string, session *comet.Session) {
 		return
 	}
 	s.disassociateLocked(session)
-	s.users[session] = association{user, len(s.sessions[user])}
+	s.users[session] = association{user, len(s.sessions[user]), gaps.Now()}
 	s.sessions[user] = append(s.sessions[user], session)
 	if len(s.sessions[user]) == 1 {
 		s.recordLocalChange(user, true)
@@ -70,7 +72,7 @@ func (s *Seti) disassociateLocked(session *comet.Session) {
 	}
 	all := s.sessions[at.user]
 	last := len(all) - 1
-	all[at.index], s.users[all[last]] = all[last], at
+	all[at.index], s.users[all[last]] = all[last], association{at.user, at.index, s.users[all[last]].since}
 	all[last], s.sessions[at.user] = nil, all[:last]
 	delete(s.users, session)
 	if last == 0 {

@@ -163,10 +163,10 @@ func (b *Mailbox[M, L]) Written(n int) {
 	b.markWritten(n)
 }
 
-// EndLease takes back the messages that were not written; they are the next to leave. For lost, see Resume.
-func (b *Mailbox[M, L]) EndLease() (lost int) {
+// EndLease takes back the messages that were not written; they are the next to leave.
+func (b *Mailbox[M, L]) EndLease() {
 	b.leased, b.writing = 0, false
-	return b.rewindIfResending()
+	b.rewindIfResending()
 }
 
 // Remove removes the waiting messages that match. It calls match once for each, in order.

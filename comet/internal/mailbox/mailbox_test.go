@@ -67,19 +67,17 @@ func (m *model) confirmCount(count int64) {
 	m.written = slices.DeleteFunc(m.written, func(x *message) bool { return int64(slices.Index(m.log, x)) < m.received })
 }
 
-func (m *model) resend() (lost int) {
+func (m *model) resend() {
 	if !m.resending || len(m.leased) > 0 {
-		return 0
+		return
 	}
 	has := min(int(m.received), len(m.log))
-	lost = len(m.log[has:]) - len(m.written)
 	m.released, m.written, m.log, m.resending = slices.Concat(m.written, m.released), nil, m.log[:has], false
 	for int64(len(m.log)) < m.received && len(m.released.messages()) > 0 { // the receiver has them already
 		i := slices.Index(m.released, m.released.messages()[0])
 		m.log = append(m.log, m.released[i])
 		m.released = slices.Delete(m.released, i, i+1)
 	}
-	return lost
 }
 
 func (m *model) loseConnection() {
@@ -195,7 +193,8 @@ func (t *trial) write() {
 	m.leased = m.leased[n:]
 	if t.IntN(2) == 0 {
 		m.released, m.leased, m.writing = slices.Concat(m.leased, m.released), nil, false
-		t.same("EndLease", b.EndLease(), m.resend())
+		b.EndLease()
+		m.resend()
 	}
 }
 
@@ -247,13 +246,13 @@ func (t *trial) confirm() {
 		m.confirmCount(count)
 	case n == 1:
 		fresh := t.IntN(3) == 0
-		lost := b.Resume(count, fresh)
+		b.Resume(count, fresh)
 		if count < 0 {
 			count = int64(len(m.log))
 		}
 		m.confirmCount(count)
 		m.suspended, m.resending = false, m.resending || m.suspended || fresh
-		t.same("Resume", lost, m.resend())
+		m.resend()
 	default:
 		messages, bytes, extra := t.IntN(30), t.IntN(150), len(m.written)/8
 		b.Evict(messages, bytes)

@@ -1,0 +1,132 @@
+package comet
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/gaps"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func TestMissedEndsEarlierSubscribersAtTheDrainRate(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, func(c *Config) { c.DrainRate = 2 })
+		earlier := []string{f.connected("/a", "/b"), f.connected("/a"), f.connected("/b")}
+		local := f.NewLocalSession()
+		if err := local.Handshake(""); err != nil {
+			t.Fatal(err)
+		}
+		if err := local.Subscribe("/a", func(*bayeux.Message) {}); err != nil {
+			t.Fatal(err)
+		}
+		localEnd := make(chan Cause, 1)
+		local.Session().OnRemoved(func(_ *Session, why Cause) { localEnd <- why })
+		spared := []string{f.connected("/c")}
+		time.Sleep(time.Second)
+		lastMissing := time.Now()
+		time.Sleep(time.Second)
+		spared = append(spared, f.connected("/a", "/later"))
+
+		names := f.Missed(map[string]time.Time{"/a": lastMissing, "/b": lastMissing, "/later": lastMissing})
+		if slices.Sort(names); !slices.Equal(names, []string{"/a", "/b"}) {
+			t.Errorf("sessions are ended on %q", names)
+		}
+		for want := 1.0; want <= 4; want++ {
+			synctest.Wait()
+			if got := f.cutsBy(dropMissed); got != want {
+				t.Errorf("%v sessions have ended, want %v", got, want)
+			}
+			for _, id := range earlier {
+				if s := f.sessions.find(id); s != nil && !s.hasMissed() {
+					t.Error("a session that awaits its end could move")
+				}
+			}
+			time.Sleep(time.Second / 2)
+		}
+		for _, id := range earlier {
+			mustHold(t, f.post(id, connectBody), "402::session_unknown")
+		}
+		for _, id := range spared {
+			f.session(id)
+		}
+		if why := receive(t, "the local session's end", localEnd); why != CauseExpired {
+			t.Errorf("the local session has ended with the cause %s", why)
+		}
+	})
+}
+
+func TestMissedEndsASessionThatWasConfirmedEarly(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, nil)
+		waiting, allowed := f.session(f.connected()), f.session(f.connected())
+		for _, s := range []*session{waiting, allowed} {
+			f.channels.beginHold(s, "/a", false)
+			f.awaitForwarded(s, "/a")
+		}
+		time.Sleep(time.Second)
+		lastMissing := time.Now()
+		f.post(allowed.id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a"}]`)
+		f.Missed(map[string]time.Time{"/a": lastMissing})
+		eventually(t, "both sessions have ended", func() bool { return f.cutsBy(dropMissed) == 2 })
+	})
+}
+
+func TestLinkLearnsOnlyOfMessagesThatNoSubscriptionHasBrought(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, nil)
+		link := f.session(f.counting().id)
+		f.channels.subscribe(link, true, "/wide/**")
+		publisher := f.connected()
+		for _, channel := range []string{"/b", "/wide/x", "/narrow/x"} {
+			publish(f, publisher, channel, 1)
+		}
+		names := []string{"/b", "/wide/x", "/quiet", "/narrow/x", "/narrow/*"}
+		for _, name := range names {
+			f.channels.subscribe(link, true, name)
+		}
+		for i, last := range gaps.Decode[gaps.Preceding](f.channels.describePreceding(link, names)).Last {
+			if hasGap, want := last != 0, i >= 3; hasGap != want {
+				t.Errorf("%s has a gap: %v, want %v", names[i], hasGap, want)
+			}
+			names[i] = ""
+		}
+		if names[0] != "" {
+			t.Error("the reply says nothing")
+		}
+	})
+}
+
+func TestLinkThatLacksAnEvictedMessageMustHandshake(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, func(c *Config) { c.MaxQueue, c.PeerQueueFactor = 4, 2 })
+		publisher, link := f.connected(), f.counting()
+		var published []gaps.Stamp
+		for i := range 20 {
+			time.Sleep(10 * time.Millisecond)
+			published = append(published, gaps.Now())
+			publish(f, publisher, "/b", i)
+			link.hears(i, i)
+		}
+		link.Close()
+		f.settled(link.id)
+		mustHold(t, f.post(link.id, hasReceived(3)), "402::session_unknown")
+
+		former := gaps.Decode[gaps.Former](f.formerLinks.describe(""))
+		for received, firstMissing := range map[int64]int{3: 0, 18: 18} {
+			var book gaps.Ledger
+			book.BeginSession(link.id, gaps.Former{}).Store(received)
+			book.Settle(1)
+			book.BeginSession("next", former)
+			if at := published[firstMissing]; book.Lacks(1, at-1) || !book.Lacks(1, at+gaps.Stamp(5*time.Millisecond)) {
+				t.Errorf("with %d messages received, the gap does not begin at message %d: %v", received, firstMissing, former)
+			}
+		}
+	})
+}
