@@ -76,8 +76,8 @@ type Config struct {
 	// never forgets.
 	ForgetAfter time.Duration
 
-	// Dial opens the TCP connections of links. Default: a net.Dialer. Links never use an HTTP
-	// proxy, whatever the environment says.
+	// Dial opens the TCP connections of links. The default sends TCP keepalives after 2 s of silence, so that a link
+	// notices in time when only its other end was reset. Links never use an HTTP proxy, whatever the environment says.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	// TLS is the configuration for links to https and wss URLs. Default nil: trust the CAs of the
