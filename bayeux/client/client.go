@@ -30,6 +30,7 @@ type Client struct {
 	inbox        *inbox
 	positions    *positions    // nil without Config.Durable
 	inFlight     chan struct{} // one element for each batch that waits
+	retryNow     chan struct{} // holds one token after RetryNow
 	lastID       atomic.Uint64
 	began        atomic.Bool
 	handshakes   atomic.Uint64
@@ -90,6 +91,7 @@ func New(cfg Config) (*Client, error) {
 		log:      cfg.Log,
 		inbox:    newInbox(cfg.MaxQueue),
 		inFlight: make(chan struct{}, cfg.MaxInFlight),
+		retryNow: make(chan struct{}, 1),
 		jar:      jar,
 	}
 	if cfg.Durable {

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // runner is the state of Run, owned by its goroutine.
@@ -70,16 +69,36 @@ func (r *runner) loop(ctx context.Context) error {
 
 // pause waits between two steps, and reports whether ctx is still alive. A connection that breaks meanwhile is reported at once.
 func (r *runner) pause(ctx context.Context, d time.Duration) bool {
-	end := time.Now().Add(d)
-	if r.conn != nil && d > 0 {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	var broken <-chan struct{}
+	if r.conn != nil {
+		broken = r.conn.broken()
+	}
+	end := time.After(d)
+	for {
 		select {
-		case <-r.conn.broken():
+		case <-broken:
+			broken = nil
 			r.connectionLost(r.conn.failure())
-		case <-time.After(d):
+		case <-r.c.retryNow:
+			return true
+		case <-end:
+			return true
 		case <-ctx.Done():
+			return false
 		}
 	}
-	return sleep.For(ctx, time.Until(end))
+}
+
+// RetryNow ends the client's pause before its next attempt. If the client is not pausing, it skips its next pause.
+// RetryNow never blocks.
+func (c *Client) RetryNow() {
+	select {
+	case c.retryNow <- struct{}{}:
+	default:
+	}
 }
 
 // handshake tries the transports in their order, once.

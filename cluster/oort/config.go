@@ -67,7 +67,7 @@ type Config struct {
 
 	// MinBackoff and MaxBackoff limit the pause before reconnecting a broken link, which doubles
 	// with each attempt. Defaults 100 ms and 10 s. (CometD's links go from 1 s to 30 s in steps of
-	// 1 s.)
+	// 1 s.) In the first 10 s after a break, a link also tries once a second.
 	MinBackoff, MaxBackoff time.Duration
 
 	// ForgetAfter is how long to dial an unreachable comet that is known only from another comet, not from

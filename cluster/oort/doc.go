@@ -64,6 +64,13 @@
 // order. A Halley comet gets long runs of channels as arrays, one in each batch. If it refuses an array, those channels
 // are sent again one by one.
 //
+// # Broken links
+//
+// The peer keeps a link's session and its messages for its max-interval, 10 s by default. So a link that breaks
+// reconnects at once, and then at least once a second for 10 s. It is kept for that long even if the gossip gives the
+// peer up, but moves and components then no longer wait for it. TCP keepalives reveal within about 2 s that only the
+// peer's end of a connection was reset.
+//
 // # Older versions
 //
 //   - Before 4.0.5, oortSecret has SHA-1. Both digests are accepted. SHA-1 is offered only after SHA-512 of each secret
@@ -154,6 +161,6 @@
 //
 // # Locks
 //
-// Cloud.mu guards the tables and the links' states. While it is held, only the logger and context cancellations are
+// Cloud.mu guards the tables and the links' states. While it is held, only the logger, Client.RetryNow and context cancellations are
 // called. The components' lock is held while their callbacks run, and so comes before Cloud.mu and all of the comet's.
 package oort

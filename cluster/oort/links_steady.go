@@ -2,7 +2,7 @@ package oort
 
 // SteadyLinks returns the comets whose messages arrive here, by their IDs. Each has a number that changes whenever its link
 // breaks. steady is false while any other link has a session, or one has not confirmed that it forwards the channels.
-// A *node.Node needs this to move sessions.
+// A broken link to a comet that the gossip has given up does not count. A *node.Node needs this to move sessions.
 func (c *Cloud) SteadyLinks(channels ...string) (links map[string]uint64, steady bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -14,7 +14,7 @@ func (c *Cloud) SteadyLinks(channels ...string) (links map[string]uint64, steady
 			links[l.peerID] = l.session
 			steady = steady && l.forwardsAll(channels)
 		case Handshaken, Joining, Broken:
-			steady = false
+			steady = steady && l.isPresumedDead()
 		case Dialing, Refused, Duplicate, Closed:
 		}
 	}

@@ -50,7 +50,7 @@ type Peer struct {
 	Since time.Time
 }
 
-// Peers returns the links, sorted by URL.
+// Peers returns the links, sorted by URL. It leaves out a broken link to a comet that the gossip has given up.
 func (c *Cloud) Peers() []Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,6 +60,9 @@ func (c *Cloud) Peers() []Peer {
 	}
 	out := make([]Peer, 0, len(c.links))
 	for _, l := range c.links {
+		if l.isPresumedDead() {
+			continue
+		}
 		p := Peer{URL: cmp.Or(l.peerURL, l.url), Dialled: l.url, ID: l.peerID, State: l.state, Since: l.since}
 		if in := byURL[p.URL]; in != nil {
 			p.Linked, p.Member = true, in.joined
