@@ -71,6 +71,9 @@
 // peer up, but moves and components then no longer wait for it. TCP keepalives reveal within about 2 s that only the
 // peer's end of a connection was reset.
 //
+// Cloud.Confirmed also waits for a broken link. So that the clients of a dead comet return without delay, it stops
+// waiting when an attempt to reconnect has failed, the gossip has given the peer up, or one wait has timed out.
+//
 // # Older versions
 //
 //   - Before 4.0.5, oortSecret has SHA-1. Both digests are accepted. SHA-1 is offered only after SHA-512 of each secret

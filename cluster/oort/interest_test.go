@@ -2,6 +2,7 @@ package oort
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -218,7 +219,6 @@ func TestNewSessionForgets(t *testing.T) {
 
 func TestConfirmedDoesNotWaitInVain(t *testing.T) {
 	for name, happens := range map[string]func(c *Cloud, l *link){
-		"cut":      func(_ *Cloud, l *link) { l.connectionChanged(evCut) },
 		"ended":    func(_ *Cloud, l *link) { l.connectionChanged(evEnded) },
 		"goodbye":  func(c *Cloud, _ *link) { c.PeerGone("s1", true) },
 		"unwanted": func(c *Cloud, _ *link) { c.Interest("/chat", false) },
@@ -305,6 +305,7 @@ func TestSubscribeDuringABreakCountsAsLateIfThePeerIsAlive(t *testing.T) {
 		c.Interest("/old", true)
 		answer(t, l)
 		l.connectionChanged(evCut)
+		l.onRetry(errors.New("connection refused"))
 		c.Interest("/new", true)
 		c.Confirmed(t.Context(), "/old")
 		c.Confirmed(t.Context(), "/new")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestBrokenLinkIsHastenedOnlyWhileItCanResume(t *testing.T) {
@@ -48,4 +49,53 @@ func TestNothingWaitsForACometThatIsPresumedDead(t *testing.T) {
 	if err := c.queueRequest(urlB, client.PublishRequest(channelCloud, "[]")); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("got %v for a request, want %v", err, ErrUnreachable)
 	}
+}
+
+func TestWaitForABrokenLinkEnds(t *testing.T) {
+	t.Parallel()
+	for name, happens := range map[string]func(c *Cloud, l *link){
+		"an attempt fails":    func(_ *Cloud, l *link) { l.onRetry(errors.New("connection refused")) },
+		"the gossip gives up": func(c *Cloud, _ *link) { c.applyView(&cluster.View{}) },
+		"the wait times out":  func(c *Cloud, _ *link) { time.Sleep(c.cfg.ConfirmTimeout) },
+		"the session ends":    func(_ *Cloud, l *link) { l.connectionChanged(evEnded) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				c, _ := newTestCloud(t, nil)
+				l := c.joinedLink(urlB, "id-b")
+				l.gossip = gossipUp
+				reset := errors.New("connection reset")
+				l.onBreak(reset)
+				l.onRetry(reset)
+				c.Interest("/chat", true)
+				returned := startConfirmed(t.Context(), c, "/chat")
+				if returned() {
+					t.Fatal("the subscribe did not wait for the broken link")
+				}
+				happens(c, l)
+				if !returned() {
+					t.Error("the subscribe still waits")
+				}
+				c.Interest("/next", true)
+				if !startConfirmed(t.Context(), c, "/next")() {
+					t.Error("the next subscribe waits again")
+				}
+			})
+		})
+	}
+}
+
+func TestBreakOfALateLinkBeginsNoNewWait(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, _ := newTestCloud(t, nil)
+		l := c.joinedLink(urlB, "id-b")
+		c.Interest("/chat", true)
+		c.Confirmed(t.Context(), "/chat")
+		l.connectionChanged(evCut)
+		if !startConfirmed(t.Context(), c, "/chat")() {
+			t.Error("a subscribe waits again for a link that has timed out")
+		}
+	})
 }

@@ -57,3 +57,54 @@ func TestSessionsMoveSoonAfterAnotherCometWasKilled(t *testing.T) {
 		s.finishPollers()
 	})
 }
+
+func TestSubscribeWaitsForALinkThatIsReconnecting(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		comets := c.AddComets(2)
+		reader := comets[0].AddClient(client.WebSocket, nil)
+		writer := comets[1].AddClient(client.WebSocket, nil)
+		c.Settle()
+
+		link := linkBetween(comets[1], comets[0])
+		link.Cut()
+		link.Freeze()
+		time.AfterFunc(400*time.Millisecond, link.Heal)
+		time.Sleep(50 * time.Millisecond)
+		timeSubscribe(c, reader, "/new")
+		if err := writer.Publish(c.Context(), "/new", "1"); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		if got := reader.Messages("/new"); len(got) != 1 {
+			c.Errorf("got %v, want the message that was published after the subscribe", got)
+		}
+	})
+}
+
+// The clients of a killed comet subscribe at another one at once. They must not wait even for the link's shortest pause.
+func TestSubscribeDoesNotWaitForAKilledComet(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		comets := c.AddComets(2)
+		reader := comets[0].AddClient(client.WebSocket, nil)
+		c.Settle()
+		c.Network.SetLatency(time.Millisecond)
+		time.Sleep(time.Second)
+
+		comets[1].Kill()
+		if took := timeSubscribe(c, reader, "/new"); took > 10*time.Millisecond {
+			c.Errorf("the subscribe took %v, want at most 10 ms", took)
+		}
+	})
+}
+
+// timeSubscribe subscribes to a channel, and returns how long the reply took.
+func timeSubscribe(c *simcloud.Cloud, k *simcloud.Client, channel string) time.Duration {
+	c.Helper()
+	began := time.Now()
+	if err := k.Subscribe(c.Context(), channel); err != nil {
+		c.Fatal(err)
+	}
+	return time.Since(began)
+}
