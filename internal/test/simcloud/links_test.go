@@ -108,3 +108,27 @@ func timeSubscribe(c *simcloud.Cloud, k *simcloud.Client, channel string) time.D
 	}
 	return time.Since(began)
 }
+
+func TestCometThatCannotBeConnectedToStepsBack(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		comets := c.AddComets(3)
+		unreachable, sound := comets[0], comets[1:]
+		c.Settle()
+		for _, k := range sound {
+			linkBetween(unreachable, k).Refuse()
+			linkBetween(unreachable, k).Cut()
+		}
+		for range 150 {
+			time.Sleep(100 * time.Millisecond)
+			for _, k := range sound {
+				if err := k.Links.CutOff(); err != nil {
+					c.Fatalf("%s has stepped back (%v), want it to serve", k.Name(), err)
+				}
+			}
+		}
+		if unreachable.Links.CutOff() == nil {
+			c.Error("the unreachable comet serves after 15 s, want it to step back")
+		}
+	})
+}
