@@ -131,7 +131,8 @@
 // ranks higher. It goes on dialling, and returns when no such comet has been left for a fifth of that time.
 // [Cloud.CutOff] says whom it cannot reach.
 //
-// A link whose session has had no connection for a second counts as missing at both of its ends.
+// A link whose session has had no connection for a second counts as missing at both of its ends. So does the link to a
+// comet that has another name and this comet's URL, which cannot be dialled.
 //
 // A comet also steps back when it has not reached the store of durable channels for that long, while a linked comet that
 // serves has. So it does not during an election among the store's nodes, or when nobody reaches the store.

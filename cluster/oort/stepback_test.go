@@ -1,6 +1,7 @@
 package oort_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -31,6 +32,7 @@ func gossiping(t *testing.T, name string, p plan, join ...string) (*node, string
 	if p.tls != nil {
 		cfg.URL = "https://" + p.addr + "/cometd"
 	}
+	cfg.URL = cmp.Or(p.url, cfg.URL)
 	gossip, err := cluster.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -82,6 +84,17 @@ func TestWrongSecretStepsBack(t *testing.T) {
 		b.shows(`halley_oort_unreachable{comet="a",reason="refused"} 1`)
 		b.stands("<nil>")
 		c.stands("<nil>")
+	})
+}
+
+func TestLaterCometWithTheSameURLStepsBack(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a, seed := gossiping(t, "a", plan{})
+		b, _ := gossiping(t, "b", plan{url: a.url}, seed)
+		b.stands("cut off from the cluster: cannot reach a (it has the same URL; give each comet a listen or url of its own that the others can reach)")
+		a.shows(`halley_oort_unreachable{comet="b",reason="same_url"} 1`)
+		a.stands("<nil>")
 	})
 }
 
