@@ -94,3 +94,51 @@ func TestChangeMustBeSeenTwice(t *testing.T) {
 		}
 	})
 }
+
+func TestAddressThatComesLate(t *testing.T) {
+	t.Parallel()
+	const (
+		bridge, ipv6, ipv4 = "docker0=172.17.0.1/16", "eth0=2001:db8::5/64", "eth0=10.1.2.3/16"
+		soon               = 5 * time.Second
+	)
+	alone := func(time.Duration) bool { return true }
+	for name, c := range map[string]struct {
+		first, late string
+		after       time.Duration
+		isAlone     func(age time.Duration) bool
+		moves       bool
+	}{
+		"after a bridge":             {bridge, ipv4, soon, alone, true},
+		"after IPv6":                 {ipv6, ipv4, soon, alone, true},
+		"just in time":               {bridge, ipv4, 5*time.Minute - soon, alone, true},
+		"too late":                   {bridge, ipv4, 5 * time.Minute, alone, false},
+		"after IPv4":                 {"eth0=203.0.113.5/24", ipv4, soon, alone, false},
+		"on another interface":       {ipv6, "tun0=10.8.0.9/24", soon, alone, false},
+		"with a link":                {ipv6, ipv4, soon, func(time.Duration) bool { return false }, false},
+		"after a link that has gone": {ipv6, ipv4, soon, func(age time.Duration) bool { return age != checkPeriod }, false},
+		"at a balancer":              {bridge, ipv4, soon, nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				began := time.Now()
+				w := Watcher{interfaces: func() ([]ownAddr, error) {
+					if time.Since(began) < c.after {
+						return fakeInterfaces(c.first)()
+					}
+					return fakeInterfaces(c.first + " " + c.late)()
+				}}
+				if c.isAlone != nil {
+					w.IsAlone = func() bool { return c.isAlone(time.Since(began)) }
+				}
+				w.AddBound(":80")
+				ctx, cancel := context.WithTimeout(t.Context(), c.after+soon)
+				defer cancel()
+				from, to := w.waitForChange(ctx, func() []netip.Addr { return []netip.Addr{w.found[0].at.Addr()} })
+				if to.IsValid() != c.moves || (c.moves && to.String() != "10.1.2.3") {
+					t.Errorf("got a change from %v to %v, want one to 10.1.2.3: %t", from, to, c.moves)
+				}
+			})
+		})
+	}
+}
