@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -113,6 +114,8 @@ func addPositionJump(info *js.StreamInfo, now time.Time) error {
 		coverage[pattern] = next.Position
 	}
 	all, _ := parseJumps(info.Config)
+	// A power failure can take records from before an earlier jump. The jumps would then be out of order, which no reader accepts.
+	all = slices.DeleteFunc(all, func(j jump) bool { return j.Sequence > next.Sequence })
 	jumpsText, _ := json.Marshal(append(all, next))
 	coverageText, _ := json.Marshal(coverage)
 	metadata[layoutKey], metadata[logKey] = restoredVersion, rand.Text()

@@ -1,0 +1,95 @@
+package jetstream
+
+import (
+	"errors"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+// movableNode is a node whose directory can change while a comet runs.
+type movableNode struct {
+	engine atomic.Pointer[engine.Engine]
+	stop   func()
+}
+
+func (n *movableNode) InProcessConn() (net.Conn, error) { return n.engine.Load().InProcessConn() }
+
+// restartOn stops the node if it runs, and starts it on a directory.
+func (n *movableNode) restartOn(t *testing.T, dir string) {
+	if n.stop != nil {
+		n.stop()
+	}
+	e, stop := startEngine(t, engine.Config{Dir: dir})
+	n.engine.Store(e)
+	n.stop = stop
+}
+
+func TestLogThatRevertsUnderACometIsMarked(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		// The node takes one record on each of these directories in turn. The snapshot has only the first record.
+		second, third string
+		wantMark      bool
+	}{
+		"a restart":                   {"own", "own", false},
+		"a snapshot":                  {"own", "snapshot", true},
+		"an empty volume for a while": {"empty", "own", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dirs := map[string]string{"own": t.TempDir(), "snapshot": t.TempDir(), "empty": t.TempDir()}
+			var node movableNode
+			node.restartOn(t, dirs["own"])
+			cfg := DefaultConfig()
+			cfg.Engine = &node
+			s := open(t, cfg)
+			first, log := storetest.Append(t, s, "/a", "first"), storetest.Span(t, s).Log
+			node.stop()
+			if err := os.CopyFS(dirs["snapshot"], os.DirFS(dirs["own"])); err != nil {
+				t.Fatal(err)
+			}
+			node.restartOn(t, dirs[c.second])
+			second := storetest.Append(t, s, "/a", "second")
+			node.restartOn(t, dirs[c.third])
+			third := storetest.Append(t, s, "/a", "third")
+
+			if third.Position <= second.Position {
+				t.Errorf("got the position %d after %d, want a higher one", third.Position, second.Position)
+			}
+			_, err := s.Read(t.Context(), store.Query{After: second.Position, Channel: "/a", MaxRecords: 1})
+			isMarked := storetest.Span(t, s).Log != log
+			if isMarked != c.wantMark || errors.Is(err, store.ErrExpired) != c.wantMark {
+				t.Errorf("marked: %t, and a read after the second record gives %v; want a mark and a gap: %t", isMarked, err, c.wantMark)
+			}
+			want := []store.Record{first, second, third}
+			if c.wantMark {
+				want = []store.Record{first, third}
+			}
+			storetest.Same(t, "the log", storetest.ReadAll(t, s, first.Position-1, "/a"), want)
+		})
+	}
+}
+
+func TestLogThatRevertsBelowAnEarlierMarkStaysReadable(t *testing.T) {
+	t.Parallel()
+	info := &js.StreamInfo{Config: layoutOf(defaultName).newStream(1)}
+	for i, end := range []uint64{20, 10} {
+		info.State.LastSeq = end
+		if err := addPositionJump(info, time.Unix(int64(i+1), 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all, err := parseJumps(info.Config)
+	if want := uint64(2_000_001); err != nil || all.positionOf(11) != want {
+		t.Errorf("got the jumps %v and the error %v, want the next record at %d", all, err, want)
+	}
+}
