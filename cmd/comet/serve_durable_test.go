@@ -38,6 +38,29 @@ func TestDurableChannelsOutliveTheComet(t *testing.T) {
 	}
 }
 
+func TestStartWithoutLimitsKeepsThoseOfTheStore(t *testing.T) {
+	t.Parallel()
+	common := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", "--store-dir", t.TempDir()}
+	for _, step := range []struct {
+		flags, wantSeconds, wantBytes string
+		wantWarnings                  int
+	}{
+		{"--store-max-age 48h --store-max-bytes 2GiB", "172800", "2.147483648e+09", 0},
+		{"", "172800", "2.147483648e+09", 1},
+		{"--store-max-age 24h", "86400", "2.147483648e+09", 1},
+		{"--store-max-bytes 1GiB", "86400", "1.073741824e+09", 0},
+	} {
+		m := serveDurably(t, append(strings.Fields(step.flags), common...)...)
+		m.until("the limits are "+step.wantSeconds+" s and "+step.wantBytes+" bytes", func() bool {
+			return m.metric("halley_comet_store_max_age_seconds") == step.wantSeconds && m.metric("halley_comet_store_max_bytes") == step.wantBytes
+		})
+		m.stop()
+		if got := strings.Count(m.stderr.String(), "keeping the store's limit"); got != step.wantWarnings {
+			t.Errorf("with %q, got %d warnings, want %d: %s", step.flags, got, step.wantWarnings, m.stderr)
+		}
+	}
+}
+
 func TestDurableSettingsThatCannotWork(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
@@ -46,6 +69,7 @@ func TestDurableSettingsThatCannotWork(t *testing.T) {
 		"--store-dir d --store nats://a:1":   "cannot be combined",
 		"--store http://a:1":                 "--store",
 		"--store-dir d --store-max-age 0s":   "--store-max-age",
+		"--store-dir d --store-max-bytes 0":  "--store-max-bytes",
 	} {
 		c := finish(t, append([]string{"serve", "--durable-channels", "/d"}, strings.Fields(args)...)...)
 		if c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {

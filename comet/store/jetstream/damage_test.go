@@ -288,7 +288,7 @@ func TestOwnNATSWithAHole(t *testing.T) {
 	api, err := js.New(conn, js.WithDefaultTimeout(storetest.Patience))
 	check(t, err)
 	config := s.newStream(1000)
-	config.Replicas, config.DenyDelete, config.MaxAge, config.MaxBytes = 1, false, cfg.MaxAge, 120_000
+	config.Replicas, config.DenyDelete, config.MaxAge, config.MaxBytes = 1, false, DefaultMaxAge, 120_000
 	stream, err := api.CreateStream(t.Context(), config)
 	check(t, err)
 	start := appendOrders(t, cfg)
