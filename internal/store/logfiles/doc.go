@@ -29,7 +29,9 @@
 //
 // # Index
 //
-// For each 64 KiB of records, memory holds a Bloom filter of their subjects. That takes about 1 % of the log's size.
+// For each 64 KiB of records, memory holds a Bloom filter of their subjects. That takes about 1 % of the log's size. Each
+// level of a subject adds a key, so a filter that gets crowded covers fewer records, down to 16 KiB. Many channels with
+// deep names thus take up to 4 %.
 //
 // # Goroutines and locks
 //

@@ -2,6 +2,7 @@ package logfiles
 
 import (
 	"bytes"
+	"math/bits"
 	"strings"
 )
 
@@ -47,6 +48,15 @@ func (s *subjectSet) addKey(k subjectKey) {
 	for _, bit := range k.bits() {
 		s[bit/64] |= 1 << (bit % 64)
 	}
+}
+
+// isCrowded reports whether a quarter of the bits are set, so that one in 256 absent keys seems to be there.
+func (s *subjectSet) isCrowded() bool {
+	set := 0
+	for _, word := range s {
+		set += bits.OnesCount64(word)
+	}
+	return set >= len(s)*64/4
 }
 
 func (s *subjectSet) mayHave(k subjectKey) bool {
