@@ -16,9 +16,10 @@ type Gap struct {
 // Tracker is the client's side of the extension. The zero value is ready. It has no lock, and lives across sessions.
 type Tracker struct {
 	places map[string]*place
-	past   []seenRange // what no place remembers, for as long as another subscription may bring it again
-	due    []*place    // for which a mark has come since a connect named them, in the order of their turns
-	named  []*place    // by the last connect, until one is answered
+	plain  map[string]bool // the subscriptions that a server has accepted without a mark, until one comes
+	past   []seenRange     // what no place remembers, for as long as another subscription may bring it again
+	due    []*place        // for which a mark has come since a connect named them, in the order of their turns
+	named  []*place        // by the last connect, until one is answered
 }
 
 // connectRoom is about how many bytes positions take in a connect: a quarter of what a comet accepts by default.
@@ -44,9 +45,9 @@ type place struct {
 
 func (t *Tracker) replacePlace(subscription string, p *place) {
 	if t.places == nil {
-		t.places = map[string]*place{}
+		t.places, t.plain = map[string]*place{}, map[string]bool{}
 	}
-	t.Unsubscribe(subscription)
+	t.forgetPlace(subscription)
 	p.name, t.places[subscription] = subscription, p
 }
 
@@ -98,6 +99,11 @@ func (t *Tracker) Subscribe(subscriptions ...string) bayeux.RawJSON {
 
 // Unsubscribe forgets the position of a subscription.
 func (t *Tracker) Unsubscribe(subscription string) {
+	delete(t.plain, subscription)
+	t.forgetPlace(subscription)
+}
+
+func (t *Tracker) forgetPlace(subscription string) {
 	if p := t.places[subscription]; p != nil {
 		delete(t.places, subscription)
 		t.rememberRange(p.seenRange)
@@ -171,6 +177,13 @@ func (t *Tracker) Receive(m *bayeux.Message) (pass bool, gaps []Gap) {
 		if p != nil && !p.due { // also if the message came before: then the comet does not know that
 			p.due, t.due = true, append(t.due, p)
 		}
+		if p != nil && t.plain[name] {
+			delete(t.plain, name)
+			// Without a start, the client could not ask for what was published between the two servers.
+			if hadNoStart := !p.known && p.since.IsZero(); hadNoStart && mark.Gap == "" {
+				gaps = append(gaps, Gap{name, NotDurable})
+			}
+		}
 		switch {
 		case mark.Gap != "":
 			if p != nil && (p.position < mark.Position || p.position == mark.After) {
@@ -196,6 +209,7 @@ func (t *Tracker) forgetNonDurable(subscriptions, marks bayeux.RawJSON) (gaps []
 		name = bayeux.CleanChannel(name)
 		if p := t.places[name]; p != nil && marks.Field(name) == "" {
 			delete(t.places, name)
+			t.plain[name] = true
 			if p.known || !p.since.IsZero() {
 				gaps = append(gaps, Gap{name, NotDurable})
 			}

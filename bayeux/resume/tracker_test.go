@@ -91,6 +91,32 @@ func TestTracker(t *testing.T) {
 			/a {"/a":{"position":99}}
 			subscribe /a => {}
 			subscribed /a`,
+		"the first mark after a server that keeps nothing is one gap": `
+			subscribe /a => {}
+			subscribed /a
+			subscribe /a => {}
+			subscribed /a
+			subscribe /a => {}
+			subscribed /a {"/a":{"position":10}} => {/a not_durable}
+			/a {"/a":{"position":11}}
+			subscribe /a => {"/a":{"position":11}}
+			subscribed /a {"/a":{"position":11}}`,
+		"that mark may be a message's, or have a gap of its own": `
+			subscribe /a => {}
+			subscribe /b => {}
+			subscribed /a
+			subscribed /b
+			subscribe /a => {}
+			subscribe /b => {}
+			/a {"/a":{"position":11}} => {/a not_durable}
+			subscribed /a {"/a":{"position":10}}
+			subscribed /b {"/b":{"position":10,"gap":"unknown"}} => {/b unknown}`,
+		"a new subscription has no gap from a server that keeps nothing": `
+			subscribe /a => {}
+			subscribed /a
+			unsubscribe /a
+			subscribe /a => {}
+			subscribed /a {"/a":{"position":10}}`,
 		"a subscription that began while the store was away says so": `
 			subscribe /a => {}
 			subscribed /a {"/a":{"position":0}}
