@@ -1,6 +1,7 @@
 package comet_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -101,6 +103,40 @@ func TestLastWaitsForTheStore(t *testing.T) {
 			w.equal("two from before the subscribe, and all since", []any{u.got, u.gaps, u.doubles}, "[[3 4 5 6 7] [] 0]")
 		}
 	})
+}
+
+// slowStore takes a second for each read, in which it looks at 100 positions.
+type slowStore struct{ store.Store }
+
+func (s slowStore) Read(ctx context.Context, q store.Query) (store.Page, error) {
+	sleep.For(ctx, time.Second)
+	page, err := s.Store.Read(ctx, q)
+	page.Through = min(page.Through, q.After+100)
+	page.Records = slices.DeleteFunc(page.Records, func(r store.Record) bool { return r.Position > page.Through })
+	return page, err
+}
+
+func TestLastFromASlowStoreIsWholeOrHasAGap(t *testing.T) {
+	t.Parallel()
+	for others, want := range map[int]string{2500: "[[1 2502 2503] []]", 3500: "[[3502 3503] [{/d/x unknown}]]"} {
+		t.Run(fmt.Sprint(others), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				w := newWorld(t)
+				a := w.comet()
+				a.publish("/d/x", 1)
+				a.publish("/d/y", others)
+				a.publish("/d/x", 1)
+				b := w.comet(func(c *comet.Config) { c.Store = slowStore{c.Store} })
+				u := w.user().join(b, true)
+				u.subscribeLast("/d/x", 2)
+				w.pass(time.Second)
+				a.publish("/d/x", 1)
+				w.pass(40 * time.Second)
+				w.equal("messages and gaps", []any{u.got, u.gaps}, want)
+			})
+		})
+	}
 }
 
 func TestScrollingBack(t *testing.T) {

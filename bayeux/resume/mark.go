@@ -25,7 +25,7 @@ type Reason string
 // The reasons for a gap.
 const (
 	Expired    Reason = "expired"     // the position is older than what is kept, or from an earlier store
-	Unknown    Reason = "unknown"     // the store never issued the position
+	Unknown    Reason = "unknown"     // the store never issued the position, or has not found where to begin
 	NotDurable Reason = "not_durable" // the channel was not durable all the time, or is not on this server or the previous one
 	TooLarge   Reason = "too_large"   // a message is larger than the client accepts
 )

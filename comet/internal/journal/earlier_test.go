@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/store"
 )
 
@@ -175,11 +176,26 @@ func TestLastDoesNotBeginShortAfterAFailedRead(t *testing.T) {
 			l.reach = 0 // as a node that is behind, while the store answers its checks
 		}
 	}
-	if _, page, err := j.FetchStart(t.Context(), turn, all, 10); err == nil {
+	if _, page, _, err := j.FetchStart(t.Context(), turn, all, 10); err == nil {
 		t.Errorf("it begins with %+v", page)
 	}
 	l.reach = -1
-	if _, page, err := j.FetchStart(t.Context(), turn, all, 10); err != nil || len(page.Entries) != 1 {
+	if _, page, _, err := j.FetchStart(t.Context(), turn, all, 10); err != nil || len(page.Entries) != 1 {
 		t.Errorf("the next attempt gives %+v, %v", page, err)
+	}
+}
+
+func TestLastReportsAGapWhenItsReadsAreUsedUp(t *testing.T) {
+	t.Parallel()
+	for others, wantGap := range map[int]resume.Reason{lastReads - 10: "", lastReads + 10: resume.Unknown} {
+		l := newListStore()
+		l.add("/a", 1, 0)
+		l.add("/b", others, 0)
+		l.reach = 1
+		turn := Step{Cursor: &Cursor{Name: "/a", last: Last{Count: 2, UpTo: l.span.End}}}
+		_, page, gap, err := journalAt(l, l.span).FetchStart(t.Context(), turn, func(string) bool { return true }, 10)
+		if hasRecord := len(page.Entries) == 1; err != nil || gap != wantGap || hasRecord != (wantGap == "") || l.reads > lastReads {
+			t.Errorf("behind %d records: got %+v, the gap %q and %v after %d reads; want the gap %q", others, page, gap, err, l.reads, wantGap)
+		}
 	}
 }
