@@ -56,7 +56,7 @@ func newStats(r *registry) *stats {
 		drops:      vec("drops_total", "Messages that were queued but not delivered, by reason.", "reason"),
 		cuts:       vec("cuts_total", "Sessions that the comet ended, by reason.", "reason"),
 		earlyConfirmations: vec("early_confirmations_total",
-			"Subscribes that were confirmed before the backend had decided, by whether their messages are held.", "held"),
+			"Subscribes that could not wait for the backend's decision, by whether they were confirmed with their messages held, or refused.", "held"),
 	}
 }
 

@@ -199,7 +199,7 @@ func TestHoldsOfStrangersEndNoOtherSession(t *testing.T) {
 	})
 }
 
-func TestHoldsAreLimitedInNumber(t *testing.T) {
+func TestSubscribeFailsWithoutRoomForItsHold(t *testing.T) {
 	for name, limit := range map[string]func(*Server){
 		"by half of the channels": func(s *Server) { s.channels.limits.channels = 4 },
 		"by their memory":         func(s *Server) { s.channels.holds.maxMemory = 3 * holdOverhead },
@@ -207,10 +207,19 @@ func TestHoldsAreLimitedInNumber(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withHolds(t, nil, func(t *testing.T, s *holdScene) {
 				limit(s.Server)
-				s.connected("/1", "/2", "/3", "/4", "/5")
+				id := s.connected("/1", "/2")
+				for _, channel := range []string{"/3", "/4", "/5"} {
+					reply := s.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+channel+`"}]`)
+					mustHold(t, reply, `"successful":false,"error":"429::too_many_requests"`)
+				}
 				if got := counter(s.stats.earlyConfirmations, "false"); got != 3 || len(s.Interests()) != 2 {
 					t.Errorf("%v subscribes have no hold, and the interests are %v; want 3, and two interests", got, s.Interests())
 				}
+				s.publish(1, "/2", "/3")
+				s.decide(true, "/1", "/2", "/3")
+				s.publish(1, "/3")
+				s.expect(id, "1") // The session goes on, without the subscriptions that were refused.
+				s.post(id, `[{"channel":"/meta/unsubscribe","clientId":"%","subscription":["/1","/2"]}]`)
 				s.decide(true, "/a", "/b", "/c", "/d")
 				s.connected("/a", "/b", "/c", "/d")
 			})
