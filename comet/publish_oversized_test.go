@@ -5,6 +5,7 @@ import (
 	"compress/flate"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,15 +45,35 @@ func TestOversizedPublishIsRefusedInBayeux(t *testing.T) {
 		mustHold(t, f.request("POST", "/cometd", small, "Content-Type: application/x-www-form-urlencoded").body, oversizedReplies)
 		mustHold(t, f.request("GET", "/cometd?jsonp=f&"+small, "").body, oversizedReplies)
 		mustHold(t, postTo(t.Context(), f.Server, "/cometd", large).Body.String(), oversizedReplies)
-		if got := f.request("POST", "/cometd", batchOfSizes(id, 600, 600)).status; got != 413 {
-			t.Errorf("a batch that can be split got status %d, want 413", got)
-		}
-		if got := f.refusals(refusedTooLarge); got != 5 {
-			t.Errorf("%v refusals were counted, want 5", got)
+		if got := f.refusals(refusedTooLarge); got != 4 {
+			t.Errorf("%v refusals were counted, want 4", got)
 		}
 		if got := strings.Count(fmt.Sprint(logged.All()), "max-message-size"); got != 1 {
 			t.Errorf("%d warnings name the setting, want 1", got)
 		}
+	})
+}
+
+func TestBatchMayExceedTheSizeOfAMessage(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		sizes := slices.Repeat([]int{1000}, 200)
+		c := f.ws().shake()
+		c.writeFrame(wsframe.Fin|wsframe.OpText, batchOfSizes(c.id, sizes...))
+		for transport, replies := range map[string]string{
+			"WebSocket": c.hear(),
+			"HTTP":      f.request("POST", "/cometd", batchOfSizes(f.connected(), sizes...)).body,
+		} {
+			if got := strings.Count(replies, `"successful":true`); got != len(sizes) {
+				t.Errorf("%d publishes succeeded over %s, want %d", got, transport, len(sizes))
+			}
+		}
+		if got := f.refusals(refusedTooLarge); got != 0 {
+			t.Errorf("%v refusals were counted, want 0", got)
+		}
+		c.writeFrame(wsframe.Fin|wsframe.OpText, batchOfSizes(c.id, slices.Repeat([]int{2000}, oversizedBytes/2000)...))
+		c.mustCloseAsTooLarge(t)
 	})
 }
 
@@ -144,6 +165,7 @@ func TestOnlyAClientsPublishInAShortBatchBecomesAStub(t *testing.T) {
 		"the longest batch": {behind(oversizedMessages - 1), true},
 		"a longer batch":    {behind(oversizedMessages), false},
 		"a meta message":    {strings.Replace(large, "/a", bayeux.MetaConnect, 1), false},
+		"a huge channel":    {strings.Replace(large, "/a", "/"+strings.Repeat("a", limit), 1), false},
 		"no client":         {batchOfSizes("", limit), false},
 	} {
 		if _, got := parseOversized([][]byte{[]byte(c.text)}, limit); got != c.want {
@@ -177,6 +199,7 @@ func TestOtherOversizedBodiesAreRefusedUnread(t *testing.T) {
 func FuzzParseOversized(f *testing.F) {
 	const limit = 128
 	f.Add([]byte(batchOfSizes("a", 1, limit)))
+	f.Add([]byte(batchOfSizes("a", 1, 1, 1)))
 	f.Add([]byte(batchOfSizes(strings.Repeat("a", limit), 1)))
 	f.Add([]byte(`{"#":1e99,"error":"413::too_large"}`))
 	f.Add(bytes.Repeat([]byte("["), 1000))
@@ -189,15 +212,14 @@ func FuzzParseOversized(f *testing.F) {
 		if err != nil || len(got) != len(sent) {
 			t.Fatalf("got %d messages, want %d and error %v", len(got), len(sent), err)
 		}
-		kept := 0
 		for i, want := range sent {
-			if isOversizedStub(&got[i]) && len(want.Raw)+2 > limit {
+			kept := len(want.Raw)
+			if len(want.Raw)+len("[]") > limit {
 				want = oversizedStub(&want)
-				kept += len(want.ID) + len(want.Channel) + len(want.ClientID)
+				kept = len(want.ID) + len(want.Channel) + len(want.ClientID)
 			}
-			kept += len(want.Raw)
 			if got[i] != want || kept > limit {
-				t.Fatalf("got %+v after %d bytes, want %+v within %d", got[i], kept, want, limit)
+				t.Fatalf("got %+v of %d bytes, want %+v within %d", got[i], kept, want, limit)
 			}
 		}
 	})

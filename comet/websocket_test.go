@@ -88,7 +88,7 @@ func TestBadFrames(t *testing.T) {
 		{"not UTF-8", "[\"\xff\"]", websocket.TextMessage, 1007, refusedJSON},
 		{"no messages", "[1]", websocket.TextMessage, 1007, refusedShape},
 		{"handshake not alone", `[{"channel":"/meta/handshake"},{"channel":"/b"}]`, websocket.TextMessage, 1008, refusedAlone},
-		{"too large", "[" + strings.Repeat(" ", 64<<10) + "]", websocket.TextMessage, 1009, refusedTooLarge},
+		{"too large", `[{"channel":"/meta/handshake","ext":{"a":"` + strings.Repeat(" ", 64<<10) + `"}}]`, websocket.TextMessage, 1009, refusedTooLarge},
 	} {
 		for _, compressed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, compressed %v", c.name, compressed), func(t *testing.T) {
