@@ -120,7 +120,7 @@ func TestDurableConnectReplyPassesNoWaitingMessage(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		w := newWorld(t)
-		a, u := w.comet(), w.user()
+		a, u := w.comet(func(c *comet.Config) { c.FullQueue = comet.FullQueueDrop }), w.user()
 		u.ack = "0"
 		u.join(a, true, "/d/x", "/plain")
 		w.settle()

@@ -11,7 +11,10 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sessionnote"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // narrow is a client that takes messages of up to limit bytes, and comes back with its
@@ -70,7 +73,39 @@ func (n *narrow) connect() {
 
 func ofSize(kib int) string { return `"` + strings.Repeat("x", kib<<10) + `"` }
 
-// A message that a client refuses is dropped, and so are those that it is known to
+func TestRefusedMessageEndsTheSession(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate = false })
+		c, control := f.ws().shake("/b"), f.ws().shake("/b")
+		refusing := f.session(c.id)
+		publish(f, f.connected(), "/b", ofSize(20))
+		c.hear()
+		control.hear()
+		c.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseMessageTooBig, ""))
+		eventually(t, "the end of the session", func() bool { return f.cutsBy(dropTooLarge) == 1 })
+		mustHold(t, f.post(c.id, connectBody), "402::session_unknown")
+		mustBe(t, string(sessionnote.EndReasonOf(refusing.asPublic())), string(sessionnote.MissedMessages))
+		control.say(acked(0, `"timeout":0`))
+		mustHold(t, control.hear(), `"successful":true`)
+	})
+}
+
+func TestMessageOverADeclaredLimitEndsTheSession(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := f.connected("/b")
+		f.session(id).noteDeclaredSizeLimit(&bayeux.Message{Ext: `{"halley.maxMessageSize":8192}`})
+		publisher := f.connected()
+		publish(f, publisher, "/b", ofSize(7))
+		mustHold(t, f.post(id, connectBody), "xxx", `"successful":true`)
+		publish(f, publisher, "/b", ofSize(8))
+		mustHold(t, f.post(id, connectBody), "402::session_unknown")
+	})
+}
+
+// With FullQueueDrop, a message that a client refuses is dropped, and so are those that it is known to
 // refuse: it gets what comes after them.
 func TestRefusedMessageIsDropped(t *testing.T) {
 	t.Parallel()
@@ -78,7 +113,7 @@ func TestRefusedMessageIsDropped(t *testing.T) {
 		core, logs := observer.New(zapcore.WarnLevel)
 		f := start(t, func(c *Config) {
 			c.MaxMessageSize, c.WebSocketPermessageDeflate, c.Log = 8<<20, false, zap.New(core)
-			c.MaxQueueBytes = 64 << 20
+			c.MaxQueueBytes, c.FullQueue = 64<<20, FullQueueDrop
 		})
 		n := &narrow{f: f, c: f.ws().shake("/b"), limit: 100 << 10}
 		publisher := f.connected()
@@ -115,6 +150,7 @@ func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
 	bothWays(t, func(t *testing.T) {
 		f := start(t, func(c *Config) {
 			c.MaxMessageSize, c.WebSocketPermessageDeflate, c.MaxQueueBytes = 1<<20, false, 64<<20
+			c.FullQueue = FullQueueDrop
 		})
 		c := f.ws()
 		c.say(`[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`)
