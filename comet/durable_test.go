@@ -431,5 +431,12 @@ func playSchedule(w *world, rnd *rand.Rand) {
 		r.store.SetLagging(false)
 	}
 	w.pass(5 * time.Second)
+	for i, u := range w.users {
+		mayHaveAskedTooOften := u.ack != "" && u.at.count("cuts_total", "repeated_batch") > 0
+		if mayHaveAskedTooOften && u.last(bayeux.MetaConnect).Error != "" {
+			u.join(u.at, coin(), subscriptions[i]...)
+			w.pass(5 * time.Second)
+		}
+	}
 	w.checkPromise("at the end", true)
 }

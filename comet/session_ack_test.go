@@ -127,7 +127,7 @@ func TestClientThatNeverAcksIsCut(t *testing.T) {
 				if i == 100 {
 					t.Fatalf("never cut by %s", c.why)
 				}
-				publish(f, other, "/b", 1)
+				publish(f, other, "/b", `"`+strings.Repeat("x", 150)+`"`) // The queue is full before the fifth request.
 				last = f.post(id, acked(0, ""))
 			}
 			mustHold(t, last, "402::session_unknown", `"reconnect":"handshake"`)

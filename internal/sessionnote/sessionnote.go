@@ -28,9 +28,6 @@ const (
 	ByServer       EndReason = "ended_by_server"      // any other decision of the comet or the embedding program
 )
 
-// MissedMessages says that the session may lack a message, and was ended so that its client learns of that.
-const MissedMessages EndReason = "missed_messages"
-
 // Refusal describes a refused handshake whose user is known for certain.
 type Refusal struct{ User, Reason string }
 

@@ -1,0 +1,65 @@
+package comet
+
+import (
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// A client with acknowledgements gets the same messages until it confirms them. If it cannot read one of them, as when its
+// JSON parser fails, it never gets any other. Only a new session helps.
+
+// maxBatchRequests is the request for the same batch, in a row, at which a session ends. The earlier ones leave room for
+// connections that break.
+const maxBatchRequests = 5
+
+// asksAgainLocked reports whether a connect asks for messages that were sent before, and confirms none. It is called before
+// the connect takes effect.
+func (s *session) asksAgainLocked(a connectRequest) bool {
+	switch {
+	case !s.isRemoteClient():
+		return false
+	case s.usesAcksLocked():
+		return a.ack.given && s.mailbox.LacksFirstBatch(a.ack.number)
+	case s.isCountingClientLocked():
+		return a.received.given && s.mailbox.LacksFirstWritten(a.received.number)
+	}
+	return false
+}
+
+// countRepeatLocked is called for each connect, and reports whether its client is taken to be unable to read its batch.
+func (s *session) countRepeatLocked(a connectRequest) (isUnreadable bool) {
+	if !s.asksAgainLocked(a) {
+		s.batchRepeats = 0
+		return false
+	}
+	s.batchRepeats++
+	const firstRequest = 1
+	return firstRequest+s.batchRepeats >= maxBatchRequests
+}
+
+// expireForRepeatedBatch ends the session of a client that cannot read its batch.
+func (s *session) expireForRepeatedBatch() {
+	if suppressed, ok := s.srv.repeatWarnings.Allow(time.Now()); ok {
+		s.srv.log.Warn("session cut: its client keeps asking for the same messages, and probably cannot parse one of them",
+			zap.String("reason", string(dropRepeatedBatch)), zap.String("session", shortID(s.id)), s.userField(),
+			zap.Strings("channels", s.unconfirmedChannels()), zap.Int("suppressed", suppressed))
+	}
+	s.expireForLoss(dropRepeatedBatch)
+}
+
+// unconfirmedChannels returns the channels of the oldest messages that the client has not confirmed.
+func (s *session) unconfirmedChannels() []string {
+	const maxMessages = 10
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var channels []string
+	for _, o := range s.mailbox.All()[:min(s.mailbox.Len(), maxMessages)] {
+		channels = append(channels, truncateForLog(bayeux.RawJSON(o.json).Field("channel").Text()))
+	}
+	slices.Sort(channels)
+	return slices.Compact(channels)
+}
