@@ -90,7 +90,7 @@ func TestDropReasonsAreDocumented(t *testing.T) {
 	}
 	for _, why := range []dropReason{
 		dropQueueMessages, dropQueueBytes, dropUnackedMessages, dropUnackedBytes, dropTotalBytes, dropExpired, dropProcessing,
-		dropLeaving, dropServer, dropReplaced, dropTooLarge, dropMissed, dropUnreadable, dropRepeatedBatch,
+		dropLeaving, dropServer, dropReplaced, dropTooLarge, dropMissed, dropUnreadable, dropRepeatedBatch, dropInTransit,
 	} {
 		if !strings.Contains(string(reasons), "`"+string(why)+"`") {
 			t.Errorf("the reason %s is not documented", why)

@@ -1,0 +1,70 @@
+package comet
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
+	t.Parallel()
+	const (
+		javaScript = `,"advice":{"timeout":60000,"interval":0}`
+		faye       = `,"version":"1.0","supportedConnectionTypes":["in-process","long-polling"]`
+		atOnce     = `,"advice":{"timeout":0}`
+	)
+	// The poll with the id 4 gets a message, unless the channel is quiet.
+	for name, c := range map[string]struct {
+		handshake, firstAdvice string
+		isQuiet, publishes     bool
+		pause                  time.Duration
+		nextID                 int
+		nextAdvice             string
+		mustEnd                bool
+	}{
+		"JavaScript retries":             {handshake: javaScript, nextID: 5, nextAdvice: atOnce, mustEnd: true},
+		"JavaScript publishes, retries":  {handshake: javaScript, publishes: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
+		"JavaScript lacks only a reply":  {handshake: javaScript, isQuiet: true, nextID: 5, nextAdvice: atOnce},
+		"JavaScript's next poll failed":  {handshake: javaScript, nextID: 6, nextAdvice: atOnce},
+		"JavaScript goes on":             {handshake: javaScript, nextID: 5},
+		"Java retries":                   {pause: time.Second, nextID: 5, nextAdvice: atOnce, mustEnd: true},
+		"a program collects the rest":    {nextID: 5, nextAdvice: atOnce},
+		"a program lets no poll wait":    {firstAdvice: atOnce, pause: time.Second, nextID: 5, nextAdvice: atOnce},
+		"a program always has one id":    {nextID: 4},
+		"Faye retries":                   {handshake: faye, nextID: 4, mustEnd: true},
+		"Faye lacks only a reply":        {handshake: faye, isQuiet: true, nextID: 4},
+		"Faye batches its next connect":  {handshake: faye, pause: time.Second, nextID: 5, nextAdvice: atOnce},
+		"a client with acknowledgements": {handshake: javaScript + `,"ext":{"ack":true}`, nextID: 5, nextAdvice: atOnce},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, func(c *Config) { c.Timeout = time.Second })
+				id := clientID(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"1"`+c.handshake+`}]`).body)
+				connect := func(n int, advice string) string {
+					return f.post(id, fmt.Sprintf(`[{"channel":"/meta/connect","clientId":"%%","id":"%d"%s}]`, n, advice))
+				}
+				connect(2, atOnce)
+				f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","id":"3","subscription":"/b"}]`)
+				if !c.isQuiet {
+					publish(f, f.connected(), "/b", 1)
+				}
+				connect(4, c.firstAdvice)
+				if c.publishes {
+					f.post(id, `[{"channel":"/other","clientId":"%","id":"5","data":1}]`)
+				}
+				time.Sleep(c.pause)
+				want, wantCuts := `"successful":true`, 0.0
+				if c.mustEnd {
+					want, wantCuts = "402::session_unknown", 1
+				}
+				mustHold(t, connect(c.nextID, c.nextAdvice), want)
+				if got := f.cutsBy(dropInTransit); got != wantCuts {
+					t.Errorf("%v sessions were counted, want %v", got, wantCuts)
+				}
+			})
+		})
+	}
+}
