@@ -6,7 +6,7 @@ import (
 )
 
 // opaqueSocket is a WebSocket on the Bayeux path that cannot go on with another comet. The balancer only needs to know its
-// session, in case a stop cuts its client off.
+// session, in case its client is cut off.
 type opaqueSocket struct {
 	connects *wssession.ConnectFinder
 	carried  carriedSession

@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"golang.org/x/sys/unix"
 )
@@ -73,6 +74,7 @@ func (k kind) tunnelWithBuffers(t *testing.T, limit time.Duration, size int) *ma
 	h.wire, h.comet = &countingConn{peer: outer}, inner
 	var ours peer
 	h.client, ours = k.connect(t, h.wire, client)
+	h.l.tail = tcpinfo.NewTail(ours)
 	h.do(func() {
 		if err := loop.Adopt(&h.l.comet, comet, h); err != nil {
 			t.Error(err)

@@ -23,6 +23,7 @@ type owner struct {
 	releaseOrder string
 	ended        chan CloseReason
 	messages     atomic.Int64 // that were counted
+	seesReplies  atomic.Bool
 	cutOffs      atomic.Int64
 	panics       atomic.Int64
 }
@@ -103,6 +104,7 @@ func expectCloseFrame(t *testing.T, comet io.Reader, why CloseReason) {
 }
 
 func (o *owner) ReleaseOrder() string      { return o.releaseOrder }
+func (o *owner) SawOnlyReplies() bool      { return o.seesReplies.Load() }
 func (o *owner) AwaitsDelivery() bool      { return false }
 func (o *owner) OnCutOff()                 { o.cutOffs.Add(1) }
 func (o *owner) WatchClient([]byte) int    { return 0 }

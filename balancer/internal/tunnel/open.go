@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // Sides are the two connections of a tunnel.
@@ -39,6 +40,11 @@ type Opening struct {
 // Open opens a tunnel. limit is how long a write to either side may make no progress.
 func Open(sides Sides, limit time.Duration, owner Owner) *Opening {
 	t := &Tunnel{opened: time.Now(), writeTimeout: limit, owner: owner, barrierKey: sides.BarrierKey, release: sides.Release}
+	if sides.ClientTLS != nil {
+		t.tail = tcpinfo.NewTail(sides.ClientTLS)
+	} else {
+		t.tail = tcpinfo.NewTail(sides.Client)
+	}
 	return &Opening{Tunnel: t, sides: sides}
 }
 

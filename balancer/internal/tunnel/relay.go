@@ -72,6 +72,7 @@ type relay struct {
 	isClientGone              bool             // the client's connection has ended from its side
 	isCutOff                  bool             // the owner has been told that the client lacks messages
 	isDelivered               bool             // the client's side is known to have acknowledged all messages so far
+	isWritingLosable          bool             // the next or present write to the client has a message other than a reply
 	hasNothingToRead          bool             // the last message was delivered, and older than readingTime, at the final frames
 	barrier                   barrierState
 	finished                  bool
@@ -129,7 +130,11 @@ func (r *relay) start(begun Preamble) {
 	r.driver.spend(cometSide, r.owner.WatchComet(begun.Frames))
 	r.countMessages(r.cometFrames.Feed(begun.Frames))
 	r.countMessages(r.clientFrames.Feed(begun.Early))
-	if r.write(&r.down, begun.Answer) && r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
+	if !r.write(&r.down, begun.Answer) {
+		return
+	}
+	r.isWritingLosable = len(begun.Frames) > 0 && !r.owner.SawOnlyReplies()
+	if r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
 		r.applyPendingClose()
 	}
 }
@@ -280,6 +285,7 @@ func (r *relay) write(d *stream, p []byte) bool {
 	}
 	if d.backlog != nil {
 		d.backlog.buf = append(d.backlog.buf, p...)
+		r.noteWrite(d, len(p))
 		return true
 	}
 	if len(p) == 0 {
@@ -287,8 +293,10 @@ func (r *relay) write(d *stream, p []byte) bool {
 	}
 	switch n, _, err := r.driver.write(to, p); {
 	case err == nil:
+		r.noteWrite(d, len(p))
 		return true
 	case errors.Is(err, eventloop.ErrAgain):
+		r.noteWrite(d, len(p))
 		d.backlog = newBacklog(p[n:], r.driver.now())
 		r.setWriteTimeout(to)
 		return true

@@ -200,7 +200,7 @@ func (r *relay) closeIfBothEnded() bool {
 func (r *relay) handleWriteError(d *stream) bool {
 	if d == &r.down {
 		r.isClientGone = true
-		if !r.isDelivered { // The kernel does not count the bytes that it has refused.
+		if r.isWritingLosable { // The kernel does not count the bytes that it has refused.
 			r.reportCutOff()
 		}
 		r.closeBoth()

@@ -7,6 +7,7 @@ import (
 
 // This file finds out whether the client has got everything. A message is undelivered until the client's side has
 // acknowledged its bytes. The client is cut off if a message is dropped, or is undelivered when either side gives up.
+// A close also waits for replies, but an undelivered reply does not cut the client off.
 
 // StreamEndSize is the number of bytes that may follow a close frame: an alert of TLS, and the FIN. A client that has read
 // everything need not acknowledge them. Any Bayeux message with a close frame after it is longer.
@@ -24,6 +25,27 @@ func (r *relay) noteCometBytes(hasMessageBytes bool) {
 	}
 	r.isDelivered = false
 	r.lastMessage = r.age()
+	r.isWritingLosable = !r.owner.SawOnlyReplies()
+	if r.isWritingLosable && r.clientFrames.Closed() { // A browser discards the messages that arrive after its own close.
+		r.reportCutOff()
+	}
+}
+
+// noteWrite is called when n bytes were written or buffered.
+func (r *relay) noteWrite(d *stream, n int) {
+	switch {
+	case d != &r.down:
+	case r.isWritingLosable:
+		r.isWritingLosable = false
+		r.tail.Restart(0)
+	default:
+		r.tail.Add(n)
+	}
+}
+
+// lacksOnlyReplies reports whether the client's side has acknowledged the last message other than a reply.
+func (r *relay) lacksOnlyReplies() bool {
+	return !r.hasUnwritten() && r.tail.Covers(r.driver.unacknowledged(clientSide))
 }
 
 func (r *relay) age() time.Duration { return r.driver.now().Sub(r.opened) }
@@ -85,7 +107,7 @@ func (r *relay) reportCutOff() {
 
 // giveUpOnClient is called when the client takes no more messages, or is no longer waited for.
 func (r *relay) giveUpOnClient() {
-	if !r.isCutOff && !r.confirmDelivery() {
+	if !r.isCutOff && !r.confirmDelivery() && !r.lacksOnlyReplies() {
 		r.reportCutOff()
 	}
 }

@@ -49,11 +49,12 @@ func TestHalfOpenTunnelIsCutOffOnlyForAMessage(t *testing.T) {
 	message := wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))
 	for name, c := range map[string]struct {
 		beforeClose, afterClose []byte
-		want                    bool
+		isReply, want           bool
 	}{
 		"nothing":      {},
 		"ping":         {beforeClose: wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPing, make([]byte, 100))},
 		"message":      {beforeClose: message, want: true},
+		"reply":        {beforeClose: message, isReply: true},
 		"late close":   {afterClose: wsframe.CloseFrame(wsframe.Normal)},
 		"late message": {afterClose: message, want: true},
 	} {
@@ -67,6 +68,7 @@ func TestHalfOpenTunnelIsCutOffOnlyForAMessage(t *testing.T) {
 					return yes
 				})
 				h.makeHalfOpen()
+				h.l.owner.(*owner).seesReplies.Store(c.isReply)
 				if c.beforeClose != nil {
 					h.comet.Write(c.beforeClose)
 					h.expectBytes(h.client, c.beforeClose)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/panicguard"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // Linger is how long one side of a tunnel has to close after the other has closed. Closing without
@@ -34,8 +35,9 @@ type Tunnel struct {
 	barrierKey   string // see Sides
 	release      func() // releases the comet connection; called before Owner.OnEnd
 
-	driver  driver // fixed once started is set
-	in, out int64  // bytes from and to the client; owned by the driver
+	driver  driver       // fixed once started is set
+	in, out int64        // bytes from and to the client; owned by the driver
+	tail    tcpinfo.Tail // what the client was sent after the last message other than a reply; owned by the driver
 
 	// Safe for any goroutine.
 	reason   atomic.Uint32 // the CloseReason passed to CloseNow; None until then
@@ -54,6 +56,9 @@ type Owner interface {
 	WatchClient(p []byte) (work int)
 	// WatchComet is the same for the bytes of the comet.
 	WatchComet(p []byte) (work int)
+	// SawOnlyReplies reports whether the comet's bytes that the owner or its Reattacher was last shown hold nothing but
+	// replies. Their loss does not cut the client off, because it notices that by itself.
+	SawOnlyReplies() bool
 	// CountMessages records messages forwarded in either direction.
 	CountMessages(messages int)
 	// OnCometData is called when something has come from the comet.

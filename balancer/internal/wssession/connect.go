@@ -49,3 +49,6 @@ func (f *ConnectFinder) FeedReplies(p []byte) (connectError string, work int) {
 	result := f.dialogue.FromComet(p)
 	return result.ConnectError, result.Work
 }
+
+// SawOnlyReplies is [Dialogue.SawOnlyReplies] for the last call of FeedReplies.
+func (f *ConnectFinder) SawOnlyReplies() bool { return f.dialogue.SawOnlyReplies() }

@@ -64,6 +64,7 @@ type Dialogue struct {
 	acks            bool    // it uses the ack extension
 	counts          bool    // it acknowledges messages by count
 	delivered       bool    // since its last connect, the comet has sent something that may be a delivery
+	onlyReplies     bool    // see SawOnlyReplies
 	clientLeft      bool    // the client has said goodbye
 	accepted        bool    // the last reply to a handshake or connect that was seen is successful
 	rejected        bool    // it is not
@@ -241,6 +242,8 @@ type CometResult struct {
 func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 	defer panicguard.Mark()
 	var done Progress
+	deliveredBefore := d.delivered
+	d.delivered = false
 	for len(p) > 0 && !d.broken {
 		var m wsframe.Message
 		m, p = d.decodeNext(&d.comet, p)
@@ -261,9 +264,14 @@ func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 			d.delivered, result.Unread = true, true
 		}
 	}
+	d.onlyReplies = !d.delivered && !result.Unread && !d.broken && d.comet.AtMessageBoundary()
+	d.delivered = d.delivered || deliveredBefore
 	result.Work = done.Work
 	return result
 }
+
+// SawOnlyReplies reports whether the bytes of the last call of [Dialogue.FromComet] are known to hold no part of a delivery.
+func (d *Dialogue) SawOnlyReplies() bool { return d.onlyReplies }
 
 // mayContainReply reports whether a message of the comet may hold a reply that is awaited.
 func (d *Dialogue) mayContainReply(m wsframe.Message) bool {

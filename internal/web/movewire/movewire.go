@@ -20,7 +20,7 @@
 //	KEY release ID   stop serving the session, so that another comet can take it
 //	KEY claim ID     take over this session, which a comet has released; that comet itself takes it back
 //	KEY find ID      the same, but nothing shows that the session exists, so the comet may limit its effort
-//	KEY end ID       end this session wherever it is, because its subscribe was refused
+//	KEY end ID       end this session wherever it is, because its subscribe was refused or a message was lost
 //	KEY report       say what has become of the sessions that were to leave
 //
 // On a WebSocket, the order to release its session is a ping with the text of [ReleaseText]. The comet then closes the
@@ -147,6 +147,10 @@ const SearchTime = 7 * time.Second
 
 // RepeatsHeader is in an order to release a session if the balancer would repeat that order after [Result.Later].
 const RepeatsHeader = "Halley-Move-Repeats"
+
+// InTransitHeader is in an order to end a session if its WebSocket has ended with a message in transit. A comet that has
+// settled the matter by itself responds with [Ended] in [Result.Failed]. Otherwise other comets should get the order too.
+const InTransitHeader = "Halley-Move-In-Transit"
 
 // Result is a comet's response to an order. If all its fields are empty, the comet has declined: it keeps the session
 // that it was to release, or another comet should be asked for the one that it was to find.
