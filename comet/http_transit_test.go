@@ -17,17 +17,18 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 	)
 	// The poll with the id 4 gets a message, unless the channel is quiet.
 	for name, c := range map[string]struct {
-		handshake, firstAdvice string
-		isQuiet, publishes     bool
-		pause                  time.Duration
-		nextID                 int
-		nextAdvice             string
-		mustEnd                bool
+		handshake, firstAdvice       string
+		isQuiet, publishes, isDirect bool
+		pause                        time.Duration
+		nextID                       int
+		nextAdvice                   string
+		mustEnd                      bool
 	}{
 		"JavaScript retries":             {handshake: javaScript, nextID: 5, nextAdvice: atOnce, mustEnd: true},
 		"JavaScript publishes, retries":  {handshake: javaScript, publishes: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
 		"JavaScript lacks only a reply":  {handshake: javaScript, isQuiet: true, nextID: 5, nextAdvice: atOnce},
 		"JavaScript's next poll failed":  {handshake: javaScript, nextID: 6, nextAdvice: atOnce},
+		"the same without a proxy":       {handshake: javaScript, isDirect: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
 		"JavaScript goes on":             {handshake: javaScript, nextID: 5},
 		"Java retries":                   {pause: time.Second, nextID: 5, nextAdvice: atOnce, mustEnd: true},
 		"a program collects the rest":    {nextID: 5, nextAdvice: atOnce},
@@ -44,7 +45,11 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 				f := start(t, func(c *Config) { c.Timeout = time.Second })
 				id := clientID(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"1"`+c.handshake+`}]`).body)
 				connect := func(n int, advice string) string {
-					return f.post(id, fmt.Sprintf(`[{"channel":"/meta/connect","clientId":"%%","id":"%d"%s}]`, n, advice))
+					body := fmt.Sprintf(`[{"channel":"/meta/connect","clientId":%q,"id":"%d"%s}]`, id, n, advice)
+					if c.isDirect {
+						return f.request("POST", "/cometd", body).body
+					}
+					return f.request("POST", "/cometd", body, "X-Forwarded-For: 192.0.2.1").body
 				}
 				connect(2, atOnce)
 				f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","id":"3","subscription":"/b"}]`)
