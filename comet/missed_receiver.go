@@ -50,7 +50,8 @@ func (s *Server) Missed(latest map[string]time.Time) (names []string) {
 func (s *Server) EndMissed(sessions []*Session) {
 	var ending []*session
 	for _, one := range sessions {
-		if isNew := !(*session)(one).ensureExtras().hasMissed.Swap(true); isNew {
+		if !(*session)(one).hasMissed() {
+			sessionnote.SetEndReason(one, sessionnote.MissedMessages)
 			ending = append(ending, (*session)(one))
 		}
 	}
@@ -61,7 +62,6 @@ func (s *Server) EndMissed(sessions []*Session) {
 	s.callbacks.Go(func() {
 		for _, session := range ending {
 			if session.asPublic().State().isLive() && s.missedPace.Wait(s.life) == nil {
-				sessionnote.SetEndReason(session.asPublic(), sessionnote.MissedMessages)
 				session.expire(dropMissed)
 			}
 		}
@@ -90,6 +90,5 @@ func (c *channels) subscribedBefore(name string, at gaps.Stamp) (sessions []*Ses
 
 // hasMissed reports whether the session only awaits its turn to be ended. It must not escape that by a move.
 func (s *session) hasMissed() bool {
-	x := s.extras.Load()
-	return x != nil && x.hasMissed.Load()
+	return sessionnote.EndReasonOf(s.asPublic()) == sessionnote.MissedMessages
 }

@@ -19,8 +19,6 @@ type linkState struct {
 	evicted gaps.Mark  // for the first message that was evicted before the link had confirmed it
 }
 
-func (s *session) linkStateLocked() *linkState { return s.extras.Load().link }
-
 // isCountingLinkLocked reports whether the session is the link of one of Halley's comets.
 func (s *session) isCountingLinkLocked() bool { return s.peer && s.usesReceiptsLocked() }
 
@@ -32,7 +30,7 @@ func (s *session) isCountingLink() bool {
 
 // noteLostLocked is called for a message that a link will not get. Its session is about to end for that.
 func (s *session) noteLostLocked(o *outgoing) {
-	state := s.linkStateLocked()
+	state := s.link
 	state.lostAt = cmp.Or(state.lostAt, o.created)
 }
 
@@ -45,7 +43,7 @@ func (s *session) mustEndLinkFor(o *outgoing) bool {
 // noteEvictionLocked precedes the eviction of messages that a link has not confirmed.
 func (s *session) noteEvictionLocked() {
 	if !s.mailbox.HasEvicted(0) {
-		s.linkStateLocked().evicted = gaps.NewMark(s.mailbox.Passed(), s.mailbox.All()[0].created)
+		s.link.evicted = gaps.NewMark(s.mailbox.Passed(), s.mailbox.All()[0].created)
 	}
 }
 
@@ -54,7 +52,7 @@ const maxMarks = 512
 
 // describeLinkLocked says what a link lacks if its session ends now, for each number of messages that it may have received.
 func (s *session) describeLinkLocked() gaps.Former {
-	state, messages, passed := s.linkStateLocked(), s.mailbox.All(), s.mailbox.Passed()
+	state, messages, passed := s.link, s.mailbox.All(), s.mailbox.Passed()
 	latest := cmp.Or(state.lostAt, gaps.Now())
 	marks := []gaps.Mark{gaps.NewMark(0, state.began)}
 	if s.mailbox.HasEvicted(0) {

@@ -73,7 +73,7 @@ func (f *forwarding) setLink(link *session, hasSocket bool) {
 // noteWrittenLocked follows each write of a link, under the lock of its session.
 func (f *forwarding) noteWrittenLocked(link *session) {
 	if unwritten, _ := link.mailbox.Unwritten(); unwritten == 0 {
-		link.linkStateLocked().isLate = false
+		link.link.isLate = false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -148,7 +148,7 @@ func (s *session) firstAwaited(oldestWait gaps.Stamp) gaps.Stamp {
 	if unwritten == 0 || !isWorking {
 		return gaps.Never
 	}
-	state, first := s.linkStateLocked(), s.mailbox.All()[s.mailbox.Len()-unwritten].created
+	state, first := s.link, s.mailbox.All()[s.mailbox.Len()-unwritten].created
 	isOverdue := first <= oldestWait && time.Duration(gaps.Now()-oldestWait) >= forwardTimeout
 	state.isLate = state.isLate || isOverdue
 	if state.isLate {
