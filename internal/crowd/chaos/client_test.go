@@ -192,7 +192,7 @@ func TestWhatAClientMisses(t *testing.T) {
 			}
 			c.got.Add(5)
 			c.run.countMissed()
-			if d := c.run.tally.windowAt(0).groups[0].Deliveries; d != (Deliveries{Missed: 4}) {
+			if d := c.run.tally.windowAt(0).groups[0].Deliveries; d != (Deliveries{Missed: 4, Untold: 1}) {
 				t.Errorf("refused %d times: %+v", refusals, d)
 			}
 		})

@@ -35,6 +35,11 @@
 // a message that was taken but had not reached it by the end. If a message was neither confirmed, refused
 // nor received, its fate is unknown.
 //
+// A miss is untold if the server confirmed the message, it was published after the reply to the subscribe of the client's
+// session, and that session then went on for 30 s or until the run had settled. A session goes on until its client notices
+// a failure after which it never returns to that session. A gap tells a resuming client of its misses. A command confirms
+// nothing, so its line counts as confirmed here only if another client received it (untold.go).
+//
 // A silence lasts from when a client's next message is due until that message or a newer one
 // arrives. It depends only on the schedule, so it also shows an outage that has stopped the publishers.
 //

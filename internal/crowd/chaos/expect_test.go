@@ -47,12 +47,12 @@ func TestExpectations(t *testing.T) {
 // Each name in an expectation selects the right figure, and each operator compares correctly.
 func TestEachExpectation(t *testing.T) {
 	r := &Report{Clients: 100, Connected: 98, Stray: 3, Total: Outcome{
-		Hit: 4, Moved: 9, Away: 5, Refused: 6, Unknown: 7, HandshakePeak: 8, Deliveries: Deliveries{Delivered: 90, Missed: 10, Doubled: 11, Late: 12, Overtaken: 13},
+		Hit: 4, Moved: 9, Away: 5, Refused: 6, Unknown: 7, HandshakePeak: 8, Deliveries: Deliveries{Delivered: 90, Missed: 10, Untold: 1, Doubled: 11, Late: 12, Overtaken: 13},
 		Back: Times{P50: 21, P90: 22, P99: 23, Max: 24}, Latency: Times{P50: 31, P90: 32, P99: 33, Max: 34},
 		Silence: Times{P50: 41, P90: 42, P99: 43, Max: 44}, Arrivals: Arrivals{Failed: 14, Retried: 15, Wait: Times{Count: 20, P50: 51, P90: 52, P99: 53, Max: 54}},
 	}}
 	want := map[string]string{
-		"absent": "2", "stray": "3", "hit": "4", "moved": "9", "away": "5", "refused": "6", "unknown": "7", "handshakes.peak": "8", "missed": "10", "doubled": "11", "late": "12", "overtaken": "13",
+		"untold": "1", "absent": "2", "stray": "3", "hit": "4", "moved": "9", "away": "5", "refused": "6", "unknown": "7", "handshakes.peak": "8", "missed": "10", "doubled": "11", "late": "12", "overtaken": "13",
 		"back.p50": "21ms", "back.p90": "22ms", "back.p99": "23ms", "back.max": "24ms", "latency.p50": "31ms", "latency.p90": "32ms", "latency.p99": "33ms", "latency.max": "34ms",
 		"silence.p50": "41ms", "silence.p90": "42ms", "silence.p99": "43ms", "silence.max": "44ms", "silence": "44ms",
 		"arrivals.p50": "51ms", "arrivals.p90": "52ms", "arrivals.p99": "53ms", "arrivals.max": "54ms", "arrivals.failed": "14", "arrivals.retried": "15",

@@ -40,6 +40,7 @@ func (g Group) MarshalJSON() ([]byte, error) {
 		Hit       any `json:"clients_hit"`
 		Away      any `json:"clients_still_away"`
 		Back      any `json:"back"`
+		Untold    any `json:"untold"`
 	}{plain: plain(g)})
 }
 
@@ -49,6 +50,14 @@ func (g Group) cutOff() string {
 		return "?"
 	}
 	return fmt.Sprint(g.Hit)
+}
+
+// untoldEntry returns the table's entry for the untold deliveries.
+func (g Group) untoldEntry() string {
+	if g.IsReal() {
+		return "?"
+	}
+	return fmt.Sprint(g.Untold)
 }
 
 // ImitationNoun returns what the report calls one of the tool's own clients.

@@ -54,8 +54,8 @@ func TestNoReportClaimsThatARealClientSurvived(t *testing.T) {
 	}
 	for got, wanted := range map[string][]string{
 		text.String(): {realClientNotice, "shared-sessions", " ? ", "open <page>"},
-		page.String(): {realClientNotice, "shared-sessions", `"Cut off">?`, "open &lt;page&gt;"},
-		data.String(): {`"clients_hit":null`, `"transport":"websocket"`},
+		page.String(): {realClientNotice, "shared-sessions", `"Cut off">?`, `"Untold">?`, "open &lt;page&gt;"},
+		data.String(): {`"clients_hit":null`, `"untold":null`, `"transport":"websocket"`},
 	} {
 		for _, want := range wanted {
 			if !strings.Contains(got, want) || strings.Contains(got, "No client") {

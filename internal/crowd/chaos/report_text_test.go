@@ -222,8 +222,8 @@ At 59.0 s: reboot
   This fault failed: exit status 1.
 
 In total
-             clients  silence  cut off  half back after  99% after  all after  missed  duplicated  late
-  websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10           0     0
+             clients  silence  cut off  half back after  99% after  all after  missed  untold  duplicated  late
+  websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10       0           0     0
 
 A delivery is one message to one client.
 

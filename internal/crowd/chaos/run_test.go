@@ -48,7 +48,7 @@ func TestCountsAreExact(t *testing.T) {
 				return nil
 			}
 			return []string{m}
-		}, Deliveries{Delivered: 499, Missed: 1}, 0},
+		}, Deliveries{Delivered: 499, Missed: 1, Untold: 1}, 0},
 		"one three times": {func(chosen bool, n int, m string) []string {
 			if chosen && n == 4 {
 				return []string{m, m, m}
@@ -70,7 +70,7 @@ func TestCountsAreExact(t *testing.T) {
 				return nil
 			}
 			return []string{m}
-		}, Deliveries{Delivered: 485, Missed: 15}, 0},
+		}, Deliveries{Delivered: 485, Missed: 15, Untold: 15}, 0},
 		"one of another run": {func(chosen bool, n int, m string) []string {
 			if chosen && n == 4 {
 				return []string{m, strings.Replace(m, "-4-", "-99-", 1)}
