@@ -151,3 +151,30 @@ func TestShortSessionsLeaveNoPeriods(t *testing.T) {
 		t.Errorf("got %d periods, want none", got)
 	}
 }
+
+func TestReportedGapTellsAResumingClient(t *testing.T) {
+	t.Parallel()
+	for name, reportsGap := range map[string]bool{"with a gap": true, "in silence": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				server := crowdtest.New(t)
+				server.Durable = true
+				server.Deliver = func(_ string, n int, message string) []string {
+					switch {
+					case n != 4:
+						return []string{message}
+					case reportsGap:
+						return []string{marked(message, resume.Mark{Position: 5, Gap: resume.Expired, After: 1})}
+					}
+					return nil
+				}
+				cfg := quickConfig(server.URL)
+				cfg.Resume, cfg.Clients, cfg.Rooms, cfg.Rate, cfg.Grace = true, 2, 1, 20, time.Second
+				if got := mustRun(t, cfg).Total; got.Missed != 2 || (got.Untold == 0) != reportsGap {
+					t.Errorf("got %+v, want 2 misses, which are untold only without a gap", got.Deliveries)
+				}
+			})
+		})
+	}
+}
