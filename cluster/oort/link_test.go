@@ -112,7 +112,7 @@ func TestLargeMessagesCross(t *testing.T) {
 	})
 }
 
-// A message over the peer's announced limit is dropped and logged, and the link stays up.
+// A message over the peer's announced limit is dropped and logged. The other comet learns of the gap, and messages flow again.
 func TestTooLargeForTheOtherComet(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
@@ -127,13 +127,14 @@ func TestTooLargeForTheOtherComet(t *testing.T) {
 		sub, pub := b.user(t), a.user(t)
 		sub.subscribe("/b")
 		pub.publish("/b", `"`+strings.Repeat("x", 2<<20)+`"`)
-		pub.publish("/b", `1`)
-		sub.gets("/b 1")
-		eventually(t, func() bool { return said.FilterMessageSnippet("larger than its receiver accepts").Len() == 1 },
-			func() string { return "not a word of it" })
-		if n := said.FilterMessageSnippet("connection lost").Len(); n > 0 {
-			t.Errorf("the link broke %d times", n)
+		for _, line := range []string{"larger than its receiver accepts", "ending sessions that may have missed"} {
+			eventually(t, func() bool { return said.FilterMessageSnippet(line).Len() == 1 }, func() string { return "the log lacks: " + line })
 		}
+		mesh(t, a, b)
+		next := b.user(t)
+		next.subscribe("/b")
+		pub.publish("/b", `1`)
+		next.gets("/b 1")
 	})
 }
 
