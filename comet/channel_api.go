@@ -119,6 +119,9 @@ var ErrDeleted = errors.New("the message was deleted")
 // channels have no subscribers: only listeners at this comet get the message. Messages below /oort/ and /seti/
 // reach only listeners and other comets, even if a session has subscribed to /**.
 //
+// Unlike [Server.Publish], it does not wait until the links have written the message. If this process dies at once,
+// sessions at other comets can miss the message without being told.
+//
 // On a durable channel, Publish returns when the store has the message, and subscribers get it a moment later. It waits
 // at most 8 s, and its error may then wrap [bayeux.ErrorNotKept] or [bayeux.ErrorStoreTimeout].
 func (c *Channel) Publish(from *Session, data any) error {

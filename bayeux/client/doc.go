@@ -39,7 +39,7 @@
 // or may not have processed them. Subscriptions are not renewed automatically: subscribe in OnHandshake, as with
 // CometD's clients. When a connection breaks, messages in flight from the server are lost, unless the server grants
 // [Config.Resume] or the channel is durable. With the ack extension, the server resends a whole batch; unlike CometD's
-// clients, this one skips the part that it has already.
+// clients, this one skips the part that it has already. A Halley comet ends a session if it notices such a loss.
 //
 // Everything is bounded: batches in flight ([ErrBusy]), received messages not yet consumed (the client first stops
 // reading, then fails with [ErrOverflow]), the size of frames and responses ([ErrTooLarge]), and every dial, write

@@ -40,7 +40,8 @@
 //     the messages that are lost when a connection breaks. (The ack extension does this too, but delays all
 //     messages until the reply to a connect.)
 //   - "halley.maxMessageSize" is the largest message that the link accepts. A Halley comet drops larger ones, counts
-//     them and logs it. A CometD comet announces no such limit. When it gets a message that is too large for it, it
+//     them and logs it. It also ends a Halley link's session, unless the message is a component's, so that the gap is noticed.
+//     A CometD comet announces no such limit. When it gets a message that is too large for it, it
 //     closes its link, and that message is dropped.
 //
 // A comet with durable channels also says what it reads from which store ([bayeux.ExtStore]), so that it gets none of
