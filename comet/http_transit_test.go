@@ -29,6 +29,8 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 		"JavaScript lacks only a reply":  {handshake: javaScript, isQuiet: true, nextID: 5, nextAdvice: atOnce},
 		"JavaScript's next poll failed":  {handshake: javaScript, nextID: 6, nextAdvice: atOnce},
 		"the same without a proxy":       {handshake: javaScript, isDirect: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
+		"the browser repeats the poll":   {handshake: javaScript, nextID: 4, mustEnd: true},
+		"it repeats a quiet poll":        {handshake: javaScript, isQuiet: true, nextID: 4},
 		"JavaScript goes on":             {handshake: javaScript, nextID: 5},
 		"Java retries":                   {pause: time.Second, nextID: 5, nextAdvice: atOnce, mustEnd: true},
 		"a program collects the rest":    {nextID: 5, nextAdvice: atOnce},

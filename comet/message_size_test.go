@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fasthttp/websocket"
 	"go.uber.org/zap"
@@ -208,6 +209,24 @@ func TestPeersMaySendMore(t *testing.T) {
 		client.say(strings.ReplaceAll(list, "/service/oort", "/b"))
 		if code := client.closed(); code != int(wsframe.TooLarge) {
 			t.Errorf("a client's was closed with %d", code)
+		}
+	})
+}
+
+func TestEchoOfTheCometsCloseBlamesNoMessage(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.MaxMessageSize = 4 << 10 })
+		c := f.ws().shake("/b")
+		publish(f, f.connected(), "/b", `"`+strings.Repeat("x", 2000)+`"`)
+		c.hear()
+		c.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/` + strings.Repeat("x", 5000) + `"}]`)
+		if code := c.closed(); code != 1009 {
+			t.Fatalf("the socket was closed with %d", code)
+		}
+		time.Sleep(time.Second)
+		if blamed := f.drops(dropTooLarge); blamed != 0 || f.Session(c.id) == nil {
+			t.Errorf("%v messages were blamed, and the session lives: %v", blamed, f.Session(c.id) != nil)
 		}
 	})
 }

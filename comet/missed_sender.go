@@ -34,10 +34,19 @@ func (s *session) noteLostLocked(o *outgoing) {
 	state.lostAt = cmp.Or(state.lostAt, o.created)
 }
 
-// mustEndLinkFor reports whether a message that is too large for a link ends its session, by which the other comet learns of the gap.
-// A component's message does not, because the component would send it again in the next session.
-func (s *session) mustEndLinkFor(o *outgoing) bool {
-	return s.isCountingLink() && !s.mayDrop() && !isCloudChannel(o.sizeRecord().channel)
+// mustEndLinkLocked reports whether a message that a link cannot take ends its session, by which the other comet learns of the gap.
+// A component's message that is too large does not, because the component would send it again in the next session.
+func (s *session) mustEndLinkLocked(why dropReason, o *outgoing) bool {
+	if !s.isCountingLinkLocked() || s.mayDropLocked() {
+		return false
+	}
+	return why != dropTooLarge || !isCloudChannel(o.sizeRecord().channel)
+}
+
+func (s *session) mustEndLink(why dropReason, o *outgoing) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mustEndLinkLocked(why, o)
 }
 
 // noteEvictionLocked precedes the eviction of messages that a link has not confirmed.

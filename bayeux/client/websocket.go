@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"strconv"
 	"sync"
 	"time"
@@ -230,11 +231,26 @@ func (s *socket) write(ctx context.Context, body []byte) error {
 	// Not bounded by ctx: half a frame would spoil the socket for all.
 	s.conn.SetWriteDeadline(time.Now().Add(s.c.cfg.MaxNetworkDelay))
 	if err := s.conn.WriteMessage(websocket.TextMessage, body); err != nil {
-		// The reader may know the reason: a close frame that came before.
+		if slow, ok := errors.AsType[net.Error](err); !ok || !slow.Timeout() {
+			s.awaitReader(ctx)
+		}
 		s.fail(&CloseError{Code: websocket.CloseAbnormalClosure, Reason: err.Error()})
 		return s.failure()
 	}
 	return nil
+}
+
+// lastReadTime is how long the reader may go on after a write has failed.
+const lastReadTime = time.Second
+
+// awaitReader lets the reader take what has arrived before the connection broke. That may be the last messages of a server that
+// has died, or a close frame with the reason.
+func (s *socket) awaitReader(ctx context.Context) {
+	select {
+	case <-s.failed:
+	case <-ctx.Done():
+	case <-time.After(lastReadTime):
+	}
 }
 
 func (s *socket) failure() error {

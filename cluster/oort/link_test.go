@@ -121,7 +121,7 @@ func TestTooLargeForTheOtherComet(t *testing.T) {
 		a := start(t, plan{members: m, comet: func(c *comet.Config) {
 			c.MaxMessageSize, c.MaxQueueBytes, c.Log = 8<<20, 64<<20, zap.New(core)
 		}})
-		b := start(t, plan{members: m, change: func(c *oort.Config) { c.MaxMessageSize, c.Log = 1<<20, zap.New(core) }})
+		b := start(t, plan{members: m, change: func(c *oort.Config) { c.MaxMessageSize = 1 << 20 }, comet: func(c *comet.Config) { c.Log = zap.New(core) }})
 		m.set(a, b)
 		mesh(t, a, b)
 		sub, pub := b.user(t), a.user(t)

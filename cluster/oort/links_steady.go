@@ -30,3 +30,11 @@ func (l *link) forwardsAll(channels []string) bool {
 	}
 	return true
 }
+
+// Hears reports whether the messages of the comet with this Oort URL arrive here now.
+func (c *Cloud) Hears(url string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.linkTo(url)
+	return l != nil && l.state == Joined
+}

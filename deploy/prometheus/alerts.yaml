@@ -106,7 +106,7 @@ groups:
           summary: "{{ $labels.instance }} is cut off from the cluster and has taken itself out of service."
 
       - alert: HalleyQueuesOverflow
-        expr: sum without (reason) (rate(halley_comet_drops_total{reason=~"queue_.*|unacked_.*|total_bytes|forgotten"}[5m])) > 0
+        expr: sum without (reason) (rate(halley_comet_drops_total{reason=~"queue_.*|unacked_.*|total_bytes"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

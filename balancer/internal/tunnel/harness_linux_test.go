@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
+	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"golang.org/x/sys/unix"
 )

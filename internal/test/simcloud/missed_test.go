@@ -185,3 +185,30 @@ func TestPartitionEndsTheSessionsOfAUserWhoMissedAMessage(t *testing.T) {
 		s.mustHaveSessions(map[*simcloud.Client]int{ann: 2, bob: 1, annsNext: 1})
 	})
 }
+
+func TestUserWhoComesDuringABriefBreakGetsTheirMessage(t *testing.T) {
+	playGap(t, func(s *gapScene) {
+		logIn := func(at *simcloud.Comet) *simcloud.Client {
+			k := at.AddClient(client.WebSocket, []string{"/notice"})
+			s.Until("the client has subscribed", k.Ready)
+			if err := at.Seti().Associate("ann", at.Server.Session(k.ClientID())); err != nil {
+				s.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			return k
+		}
+		logIn(s.sender)
+		parted := s.receiver.With(s.sender.Host)
+		parted.Refuse()
+		parted.Cut()
+		second := logIn(s.receiver)
+		if err := s.sender.Seti().Send("/notice", 1, "ann"); err != nil {
+			s.Fatal(err)
+		}
+		parted.Heal()
+		s.mustHaveSessions(map[*simcloud.Client]int{second: 1})
+		if got := second.Messages("/notice"); len(got) != 1 {
+			s.Errorf("the second session has got %d messages, want 1", len(got))
+		}
+	})
+}
