@@ -8,6 +8,8 @@
 //
 // Another kind of client is a [device], with its line in [newDevices]. A library in JavaScript needs only a driver in
 // testdata/clients/audit/page.js. Another kind of publisher is a [publisher], with its line in [audit].
+//
+// Plain channels have an audit of their own, [auditPlainChannels].
 package audit
 
 import (
@@ -24,7 +26,7 @@ import (
 )
 
 var (
-	firstSeed  = flag.Uint64("seed", 1, "the seed, or the first of twenty")
+	firstSeed  = flag.Uint64("seed", 1, "the seed, or the first of several")
 	scriptFile = flag.String("script", "", "a halley.js to use instead of the comets' own")
 	traceDir   = flag.String("traces", "", "a folder for the faults, and all that the clients send and get")
 	patience   = flag.Duration("patience", 2*time.Minute, "how long to wait for a start, or for progress after the faults")

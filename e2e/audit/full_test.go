@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 func TestTwentySeeds(t *testing.T) {
@@ -18,5 +19,12 @@ func TestTwentySeeds(t *testing.T) {
 			t.Parallel()
 			audit(t, seed, 45*time.Second, everyVersion)
 		})
+	}
+}
+
+func TestPlainSeeds(t *testing.T) {
+	proc.NeedMachine(t)
+	for seed := *firstSeed; seed < *firstSeed+6; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { auditPlainChannels(t, seed, 6) })
 	}
 }
