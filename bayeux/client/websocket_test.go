@@ -12,7 +12,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -128,6 +131,49 @@ func TestCountIsToldInAPong(t *testing.T) {
 		s.fail(ErrClosed)
 		if m, _, err := new(wsframe.Decoder).Next(sent()); m.Op != wsframe.OpPong || string(m.Payload) != "1234" {
 			t.Errorf("the server got %+v, %v", m, err)
+		}
+	})
+}
+
+// resetConn fails each write once it has been reset. It is read slowly, so what has arrived is still unread by then.
+type resetConn struct {
+	net.Conn
+	isReset atomic.Bool
+}
+
+func (c *resetConn) Read(p []byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	return c.Conn.Read(p[:min(len(p), 16)])
+}
+
+func (c *resetConn) Write(p []byte) (int, error) {
+	if c.isReset.Load() {
+		return 0, syscall.ECONNRESET
+	}
+	return c.Conn.Write(p)
+}
+
+func TestFailedWriteLosesNoMessageThatHasArrived(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const messages = 5
+		client, _ := rawServer(t, 1000, "", strings.Repeat(string(wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))), messages))
+		near, _ := client.cfg.Dial(t.Context(), "", "")
+		conn, cfg := &resetConn{Conn: near}, client.cfg
+		cfg.Dial = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+		client, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := client.dialSocket(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.isReset.Store(true)
+		err = s.write(t.Context(), []byte("[]"))
+		<-s.readerDone
+		if n := len(client.inbox.events); n != messages || err == nil {
+			t.Errorf("got %d of %d messages, and the write's error %v", n, messages, err)
 		}
 	})
 }
