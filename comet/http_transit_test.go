@@ -75,3 +75,16 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedPollOfFayeIsRecognizedByAnIDWithLetters(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		id := clientID(t, f.post("?", `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["in-process","long-polling"]}]`))
+		f.post(id, subscribeToB)
+		publish(f, f.connected(), "/b", 1)
+		const connect = `[{"channel":"/meta/connect","clientId":"%","id":"1z","advice":{"timeout":0}}]`
+		mustHold(t, f.post(id, connect), `"data":1`)
+		mustHold(t, f.post(id, connect), "402::session_unknown")
+	})
+}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/move"
 	"github.com/halleycomet/halley/internal/gaps"
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 func TestMissedEndsEarlierSubscribersAtTheDrainRate(t *testing.T) {
@@ -127,6 +129,49 @@ func TestLinkThatLacksAnEvictedMessageMustHandshake(t *testing.T) {
 			if at := published[firstMissing]; book.Lacks(1, at-1) || !book.Lacks(1, at+gaps.Stamp(5*time.Millisecond)) {
 				t.Errorf("with %d messages received, the gap does not begin at message %d: %v", received, firstMissing, former)
 			}
+		}
+	})
+}
+
+func TestMovedSessionIsOwedMessagesFromTheEndOfItsMove(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		old, srv := shake(t, newServer(t, nil)), newServer(t, nil)
+		beforeMove := gaps.Now() + 2
+		time.Sleep(time.Second)
+		old.move.Store(new(move.Move))
+		offer, _ := old.describeForMove()
+		arriving, why := moveOwner{srv}.Admit(old.id, new(move.Move), offer)
+		if why != "" {
+			t.Fatalf("the session is not admitted: %s", why)
+		}
+		arrived := arriving.(*arrivingSession).session
+		srv.channels.subscribe(arrived, false, "/a")
+		if owed := srv.channels.subscribedBefore("/a", gaps.Never); len(owed) != 0 {
+			t.Errorf("a gap during the move would end %d sessions, want 0", len(owed))
+		}
+		state, _ := old.endForMove(offer)
+		if why := arriving.Continue(state); why != "" {
+			t.Fatalf("the move has failed: %s", why)
+		}
+		if owed := srv.channels.subscribedBefore("/a", beforeMove); len(owed) != 1 {
+			t.Errorf("a gap before the move would end %d sessions, want 1", len(owed))
+		}
+		if !arrived.mayHaveLostInTransit() {
+			t.Error("a balancer could not report a loss on the WebSocket to the former comet")
+		}
+	})
+}
+
+func TestSessionThatAwaitsItsEndCannotMove(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, func(c *Config) { c.DrainRate = 1 })
+		first, second := f.session(f.connected()), f.session(f.connected())
+		f.EndMissed([]*Session{first.asPublic(), second.asPublic()})
+		synctest.Wait()
+		if why, mayPass := second.obstacleToMove(); why != movewire.Link || mayPass {
+			t.Errorf("got the obstacle %q (may pass: %v), want %q for good", why, mayPass, movewire.Link)
 		}
 	})
 }

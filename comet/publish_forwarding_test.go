@@ -110,3 +110,24 @@ func TestSocketIsReadWhileItsConfirmationWaits(t *testing.T) {
 		mustHold(t, publisher.hear(), `"id":"2"`)
 	})
 }
+
+func TestConfirmationsWaitForTheSlowestLink(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, nil)
+		slow, one, other := f.counting(), f.ws().shake(), f.ws().shake()
+		f.stallLink(slow)
+		f.counting()
+		began := time.Now()
+		for _, c := range []*wsClient{one, one, other} {
+			c.say(publishOnB)
+			synctest.Wait()
+		}
+		for _, c := range []*wsClient{one, one, other} {
+			mustHold(t, c.hear(), `"successful":true`)
+			if took := time.Since(began); took.Round(10*time.Millisecond) != forwardTimeout {
+				t.Errorf("a confirmation took %v, want %v", took, forwardTimeout)
+			}
+		}
+	})
+}

@@ -80,3 +80,29 @@ func TestRepeatedNumberWithoutMessagesEndsNoSession(t *testing.T) {
 		}
 	})
 }
+
+func TestLinkMayAskForABatchAnyNumberOfTimes(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f, _ := startCloud(t, nil)
+		id := clientID(t, f.post("?", `[{"channel":"/meta/handshake","ext":{"ack":true,"org.cometd.oort":{"secret":"good"}}}]`))
+		f.post(id, subscribeToB)
+		publish(f, f.connected(), "/b", 1)
+		for range 2 * maxBatchRequests {
+			mustHold(t, f.post(id, acked(0, `"timeout":0`)), `"data":1`, `"successful":true`)
+		}
+	})
+}
+
+func TestRefusedMessageRestartsTheCountOfRequests(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, func(c *Config) { c.FullQueue = FullQueueDrop })
+		id := f.acking()
+		publish(f, f.connected(), "/b", 1)
+		for i := range 2 * maxBatchRequests {
+			mustHold(t, f.post(id, acked(1, `"timeout":0`)), `"data":1`, `"successful":true`)
+			f.session(id).lowerSizeLimit(&largeMessage{channel: "/b", size: 1<<20 - i})
+		}
+	})
+}
