@@ -7,14 +7,20 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/gaps"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // stallLink fills the connection of a link that listens on /b and does not read. It returns the number of messages.
 func (f *fixture) stallLink(link *wsClient) (messages int) {
 	f.tb.Helper()
-	for session := f.session(link.id); session.firstAwaited(0) == gaps.Never; messages++ {
+	session := f.session(link.id)
+	isStalled := func() bool {
+		session.mu.Lock()
+		defer session.mu.Unlock()
+		unwritten, _ := session.mailbox.Unwritten()
+		return unwritten > 0
+	}
+	for ; !isStalled(); messages++ {
 		if err := f.channel("/b").Publish(nil, strings.Repeat("x", 1000)); err != nil {
 			f.tb.Fatal(err)
 		}
