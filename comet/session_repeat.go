@@ -10,7 +10,8 @@ import (
 )
 
 // A client with acknowledgements gets the same messages until it confirms them. If it cannot read one of them, as when its
-// JSON parser fails, it never gets any other. Only a new session helps.
+// JSON parser fails, it never gets any other. Only a new session helps. Halley's client counts single messages and can read
+// them all, so its repeats come from broken connections, and end nothing.
 
 // maxBatchRequests is the request for the same batch, in a row, at which a session ends. The earlier ones leave room for
 // connections that break.
@@ -19,15 +20,7 @@ const maxBatchRequests = 5
 // asksAgainLocked reports whether a connect asks for messages that were sent before, and confirms none. It is called before
 // the connect takes effect.
 func (s *session) asksAgainLocked(a connectRequest) bool {
-	switch {
-	case !s.isRemoteClient():
-		return false
-	case s.usesAcksLocked():
-		return a.ack.given && s.mailbox.LacksFirstBatch(a.ack.number)
-	case s.isCountingClientLocked():
-		return a.received.given && s.mailbox.LacksFirstWritten(a.received.number)
-	}
-	return false
+	return s.isRemoteClient() && s.usesAcksLocked() && a.ack.given && s.mailbox.LacksFirstBatch(a.ack.number)
 }
 
 // countRepeatLocked is called for each connect, and reports whether its client is taken to be unable to read its batch.

@@ -25,14 +25,6 @@ func (f *fixture) askOnNewSocket(id, connect string) (got string) {
 func TestFifthRequestForABatchEndsTheSession(t *testing.T) {
 	t.Parallel()
 	byBatch := func(n int) string { return acked(n, `"timeout":0`) }
-	byCount := func(n int) string {
-		return fmt.Sprintf(`[{"channel":"/meta/connect","clientId":"%%","advice":{"timeout":0},"ext":{"halley.received":%d}}]`, n)
-	}
-	counting := func(f *fixture) string {
-		id := clientID(f.tb, f.request("POST", "/cometd", `[{"channel":"/meta/handshake","ext":{"halley.session":{"push":true}}}]`).body)
-		f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`)
-		return id
-	}
 	for name, c := range map[string]struct {
 		begin func(*fixture) string
 		ask   func(f *fixture, id, connect string) string
@@ -41,8 +33,6 @@ func TestFifthRequestForABatchEndsTheSession(t *testing.T) {
 	}{
 		"batches, polling":   {(*fixture).acking, (*fixture).post, byBatch(1), byBatch(5)},
 		"batches, WebSocket": {(*fixture).acking, (*fixture).askOnNewSocket, byBatch(1), byBatch(5)},
-		"counts, polling":    {counting, (*fixture).post, byCount(0), byCount(1)},
-		"counts, WebSocket":  {counting, (*fixture).askOnNewSocket, byCount(0), byCount(1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -182,8 +182,12 @@ func balancerFirst(s *scene) {
 	s.speak(s.comet)
 }
 
+// balancerKilled pauses the news, because a message in transit would rightly end its session.
 func balancerKilled(s *scene) {
+	s.silent.Store(true)
+	s.lasts(moment)
 	s.front.Kill()
+	s.silent.Store(false)
 	s.front = s.cloud.Balancer("balancer", s.flags...)
 	s.now()
 }

@@ -96,6 +96,7 @@ func startDurableNode(t *testing.T, name, secret, link string, log *memstore.Log
 	}
 	server, links := comet.DefaultConfig(), oort.DefaultConfig()
 	server.DurableChannels, server.Store, links.Static = []string{"/orders/**"}, log.Conn(), []string{link}
+	server.PublishExt = []string{"own"}
 	n, err := node.New(node.Config{Listener: ln, Name: name, Secret: secret, Server: &server, Links: &links})
 	if err != nil {
 		t.Fatal(err)

@@ -3,13 +3,18 @@
 package moves
 
 import (
+	"errors"
+	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 // With listed comets, the cookie and the address of a moved WebSocket still lead to the old comet. When that is back, the
@@ -27,13 +32,22 @@ func TestMovedSessionIsFoundAmongListedComets(t *testing.T) {
 			all := s.enter(host, peer.JavaScript(), 1)
 			c := all[0]
 			old := s.owner(c)
-			s.speak(s.comets[1-old], 20*time.Millisecond, 0)
+			speaker := s.speak(s.comets[1-old], 20*time.Millisecond, 0)
 
 			before := marks(all)
 			drain(t, s.front, url.PathEscape(list[old]))
 			s.kept(all, before, time.Now())
 			moved := session(c)
 
+			// A message in transit at the kill would rightly end the session.
+			speaker.Stop()
+			awaitLast := fmt.Sprintf(`"n":%d`, speaker.Sent())
+			proc.Until(t, proc.Patience, "the last message has arrived", func() error {
+				if !slices.ContainsFunc(c.All(), func(e peer.Event) bool { return strings.Contains(string(e.Data), awaitLast) }) {
+					return errors.New("not yet")
+				}
+				return nil
+			})
 			s.front.Kill()
 			mark := c.Mark()
 			s.cloud.StaticBalancer("successor", list, "--check", check, "--listen", s.front.Listen)

@@ -124,11 +124,11 @@ func (s *scene) enter(h *peer.Host, project string, n int) []*peer.Client {
 }
 
 // speak publishes news at a comet for as long as it lives.
-func (s *scene) speak(at *cloud.Comet, every time.Duration, pad int) {
+func (s *scene) speak(at *cloud.Comet, every time.Duration, pad int) *delivery.Publisher {
 	s.Helper()
 	w := wire.New(s.T, at.URL())
 	w.MustHandshake()
-	delivery.Start(s.T, delivery.Config{
+	return delivery.Start(s.T, delivery.Config{
 		Name: w.ClientID, Publish: delivery.Through(w, news), Pause: every, Pad: strings.Repeat("x", pad), OnFailure: delivery.End,
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // move is a Java cloud that is replaced as docs/reference/from-cometd.md says.
@@ -192,7 +193,8 @@ func TestOptionsOfCometD(t *testing.T) {
 	if !ok {
 		t.Fatal("the page has no such file")
 	}
-	check := p.run("comet config --check " + name)
+	p.runToEnd("cp " + testenv.OpenRules(t) + " rules.yaml")
+	check := p.run("comet config --check "+name, "HALLEY_OORT_SECRET=the secret of the CometD servers")
 	if status := check.Wait(proc.Patience); status != 0 {
 		t.Errorf("status %d: %s", status, check.Log())
 	}

@@ -49,7 +49,7 @@ func moments(k Kind) []moment {
 }
 
 // cuts cuts the client's connections. With the ack extension nothing is lost; without it, at most
-// the message that was under way. The session outlives it in both cases.
+// the message that was under way. The session outlives every cut that has lost nothing.
 func cuts(t *testing.T, k Kind) {
 	x := open(t, k)
 	proxy := cut.New(t, x.comet.Listen)
@@ -60,19 +60,23 @@ func cuts(t *testing.T, k Kind) {
 	x.settle(proxy, "ready")
 	for i, m := range moments(k) {
 		data := fmt.Sprintf(`"%d: %s"`, i, m.name)
+		sessions := x.p.Times("handshake")
 		x.strike(proxy, m, data)
 		end := x.settle(proxy, fmt.Sprint("after ", i))
 		if n := x.p.Copies(room, data); n > m.copies || (k.HasAck && n != m.copies) {
 			x.Errorf("%s: %d copies of the message, want %d", m.name, n, m.copies)
 		}
+		if hasEnded := x.p.Times("handshake") > sessions; hasEnded && x.p.Copies(room, data) > 0 {
+			x.Errorf("%s: the session has ended, although the message has arrived", m.name)
+		}
 		if all := x.heard(); slices.Index(all, data) > slices.Index(all, end) {
 			x.Errorf("%s: the message came after a later one", m.name)
 		}
 	}
-	x.counts(2, "handshakes: the session stayed the same", x.comet.Handshakes)
-	if n := x.p.Times("handshake"); n != 1 {
+	if n := x.p.Times("handshake"); k.HasAck && n != 1 {
 		x.Errorf("%d handshakes by its own count", n)
 	}
+	x.counts(float64(1+x.p.Times("handshake")), "handshakes of both clients", x.comet.Handshakes)
 	x.transport()
 	x.part()
 	x.p.Disconnect()
