@@ -42,6 +42,9 @@ type confirmation struct {
 
 // await returns when the working links have written all that was queued for them before the call.
 func (f *forwarding) await() {
+	if f.isCaughtUp() {
+		return
+	}
 	done := make(chan struct{})
 	f.add(confirmation{since: gaps.Now(), done: done})
 	<-done
@@ -49,7 +52,19 @@ func (f *forwarding) await() {
 
 // queueReply is await for a socket, which goes on reading. Its later replies wait behind this one.
 func (f *forwarding) queueReply(k *socket, frame []byte) {
+	if !k.isBacklogged && f.isCaughtUp() {
+		k.QueueFrame(frame)
+		return
+	}
 	f.add(confirmation{since: gaps.Now(), sock: k, frame: k.QueueHeldFrame(frame)})
+}
+
+// isCaughtUp reports whether nothing has to be waited for, as is usual when the publisher has written to the links itself.
+func (f *forwarding) isCaughtUp() bool {
+	f.mu.Lock()
+	links := f.links
+	f.mu.Unlock()
+	return !slices.ContainsFunc(links, func(link *session) bool { return link.firstAwaited(gaps.Never) != gaps.Never })
 }
 
 func (f *forwarding) add(c confirmation) {

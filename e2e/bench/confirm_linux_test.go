@@ -17,7 +17,8 @@ import (
 const confirmVar = "HALLEY_CONFIRM"
 
 var trioLoads = []trioLoad{
-	{row: "fan-out to 999 subscribers", channel: wideChannel, overAPI: true, inFlight: 1, pause: 20 * time.Millisecond},
+	{row: "fan-out to 999 at the first comet", channel: homeChannel, overAPI: true, inFlight: 1, pause: 50 * time.Millisecond},
+	{row: "fan-out to 333 at each comet", channel: wideChannel, overAPI: true, inFlight: 1, pause: 50 * time.Millisecond},
 	{row: "API, one at a time", channel: narrowChannel, overAPI: true, inFlight: 1},
 	{row: "API, 16 callers", channel: narrowChannel, overAPI: true, inFlight: 16},
 	{row: "WebSocket, one at a time", channel: narrowChannel, inFlight: 1},

@@ -25,6 +25,7 @@ const (
 	trioToken     = "the-API-token-of-a-benchmark-of-32-bytes"
 	narrowChannel = "/bench/narrow" // has one subscriber at each of the other two comets
 	wideChannel   = "/bench/wide"   // has many at each comet
+	homeChannel   = "/bench/home"   // has many at the first comet, and one at each other
 )
 
 // trio is three linked comets with their subscribers. All messages are published at the first.
@@ -57,9 +58,11 @@ func startTrio(t *testing.T, program string, wideAudience int) *trio {
 	for i, url := range urls {
 		if i > 0 {
 			c.subscribe(t, url, narrowChannel)
+			c.subscribe(t, url, homeChannel)
 		}
 		for range wideAudience / 3 {
 			c.subscribe(t, url, wideChannel)
+			c.subscribe(t, c.url, homeChannel)
 		}
 	}
 	c.publisher, c.clientID = socketSession(t, c.url)

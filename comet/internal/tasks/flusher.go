@@ -54,6 +54,45 @@ func (f *Flusher) Schedule(t Task) {
 	}
 }
 
+// Borrow makes the caller the flusher's only goroutine, if the flusher is idle. Tasks then wait for the caller's Return, so it must
+// not block in between. That spares waking another goroutine for tasks on which the caller would wait anyway.
+func (f *Flusher) Borrow() (ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ok = f.running == 0
+	if ok {
+		f.running++
+	}
+	return ok
+}
+
+// Return follows a successful Borrow, under no lock. It runs the first tasks, and leaves any others to a goroutine.
+func (f *Flusher) Return() {
+	var batch [flushBatch]Task
+	n := f.takeBatch(batch[:])
+	if n == 0 {
+		return
+	}
+	defer f.handOver()
+	for _, t := range batch[:n] {
+		t.Run()
+	}
+}
+
+// handOver ends the caller's time as one of the goroutines.
+func (f *Flusher) handOver() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.head < len(f.tasks) {
+		go f.runTasks()
+		return
+	}
+	f.running--
+	if f.running == 0 {
+		f.becomeIdleLocked()
+	}
+}
+
 // maxWorkers returns how many goroutines may run at once. The default is half the processors, which leaves
 // the rest for reading and for the receivers. Messages that wait a little longer also need fewer
 // writes.

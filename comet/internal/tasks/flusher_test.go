@@ -100,3 +100,28 @@ func TestConsistencyCheck(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestBorrowerRunsTheFirstTasksAndHandsOverTheRest(t *testing.T) {
+	t.Parallel()
+	var f Flusher
+	if !f.Borrow() || f.Borrow() {
+		t.Fatal("an idle flusher must be lent exactly once")
+	}
+	hasRun, later := false, make(chan struct{})
+	f.Schedule(taskFunc(func() {
+		hasRun = true
+		f.Schedule(taskFunc(func() { <-later }))
+	}))
+	if len(f.Pending()) != 1 {
+		t.Error("the task has not waited for the borrower")
+	}
+	f.Return()
+	if !hasRun {
+		t.Error("the borrower has not run the task")
+	}
+	close(later)
+	f.Wait()
+	if err := f.ConsistencyCheck(); err != nil || !f.Borrow() {
+		t.Errorf("the flusher is not idle again: %v", err)
+	}
+}

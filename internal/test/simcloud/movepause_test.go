@@ -72,7 +72,7 @@ func TestPollsOutlastAPauseAtTheEndOfADrain(t *testing.T) {
 }
 
 // Sessions wait for the link. That of a WebSocket which the balancer cannot keep open, as is true of all in virtual time,
-// waits only for 2 s, and is then drained.
+// waits only for 2 s, and is then drained. Its next session also ends if it is at the comet whose link is down.
 func TestDrainWhileALinkIsDown(t *testing.T) {
 	testenv.LongSimulation(t)
 	t.Parallel()
@@ -90,12 +90,20 @@ func TestDrainWhileALinkIsDown(t *testing.T) {
 				link.Heal()
 				s.drain(old)
 				s.finish(c.Clients...)
+				missed := 0
 				for _, k := range c.Clients {
+					want := webSocketSessions
+					if hasMissed := want > 1 && k.Handshakes() == want+1; hasMissed {
+						want, missed = want+1, missed+1
+					}
 					if k.Transport != client.WebSocket {
 						s.expectContinued(k)
-					} else if k.Handshakes() != webSocketSessions {
-						c.Errorf("%s has begun %d sessions, want %d", k.Name(), k.Handshakes(), webSocketSessions)
+					} else if k.Handshakes() != want {
+						c.Errorf("%s has begun %d sessions, want %d", k.Name(), k.Handshakes(), want)
 					}
+				}
+				if told := c.Logs.FilterMessageSnippet("may have missed").Len(); (told > 0) != (missed > 0) {
+					c.Errorf("%d further sessions have ended, and the log has %d lines about a gap", missed, told)
 				}
 			})
 		})
