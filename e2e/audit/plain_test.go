@@ -36,7 +36,7 @@ func auditPlainChannels(t *testing.T, seed uint64, rounds int) {
 	defer traffic.stop()
 
 	random := rand.New(rand.NewPCG(seed, 0))
-	for round := 0; round < rounds+spareRounds; round++ {
+	for round := range rounds + spareRounds {
 		if round >= rounds && cluster.countEnded() >= fewestEnded {
 			break
 		}

@@ -75,7 +75,10 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
     start_backend = partial(start, [sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
     backend = start_backend()
     cloud += ["--join", front["gossip"], "--store", f"nats://{store}", "--backend-url", f"{origin}/halley"]
-    comets = {name: serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS | OORT_SECRET) for name in "abc"}
+    comets = {
+        name: serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS | OORT_SECRET)
+        for name in "abc"
+    }
     wait_for("the backend", backend, lambda: answers(f"{origin}/session"))
     wait_for("the cloud", balancer, lambda: answers(f"{url}/halley/v1/history?channel=/rooms/lobby"))
 
