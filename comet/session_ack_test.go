@@ -493,15 +493,17 @@ func TestNothingAcknowledgedIsLostNorDoubled(t *testing.T) {
 				f.try("POST", "/cometd", fmt.Sprintf(`[{"channel":"/b","clientId":%q,"data":%d}]`, publisher, i))
 			}
 		}()
-		next, ack := 0, 1
+		next, ack, lostInARow := 0, 1, 0
 		for round := 0; next < messages; round++ {
 			if round == 5000 {
 				t.Fatalf("%d messages have come", next)
 			}
 			answer := h.connect(acked(ack, `"timeout":5`))
-			if h.random.IntN(3) == 0 {
+			if mayLoseAnother := lostInARow < maxBatchRequests-2; mayLoseAnother && h.random.IntN(3) == 0 {
+				lostInARow++
 				continue // lost on its way
 			}
+			lostInARow = 0
 			for _, m := range answer {
 				switch m["channel"] {
 				case "/b":
