@@ -38,6 +38,14 @@ func TestBalancersWordEndsOnlyASessionThatMayLackAMessage(t *testing.T) {
 			mustHold(f.tb, f.askOnNewSocket(id, acked(1, `"timeout":0`)), `"data":1`)
 			return id
 		}, 0},
+		"a dismissed client": {func(f *fixture) string {
+			id := f.pushedTo().id
+			s := f.session(id)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.drain = drainDone
+			return id
+		}, 0},
 		"a refused message": {func(f *fixture) string {
 			id := f.pushedTo().id
 			f.session(id).lowerSizeLimit(&largeMessage{channel: "/b", size: 1 << 20})
