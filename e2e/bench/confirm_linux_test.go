@@ -31,6 +31,12 @@ func TestConfirm(t *testing.T) {
 	if rounds == 0 {
 		t.Skipf("skipped: %s is not set", confirmVar)
 	}
+	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, measureConfirms(t, rounds, 6))
+}
+
+// measureConfirms returns the table. In each round, both clusters carry each load for that many windows.
+func measureConfirms(t *testing.T, rounds, windows int) string {
+	t.Helper()
 	_, released := releases.Last(t).MustCheckOut(t)
 	old, own := startTrio(t, filepath.Join(released, "comet"), 999), startTrio(t, proc.Program(t, "comet"), 999)
 	var table strings.Builder
@@ -39,13 +45,13 @@ func TestConfirm(t *testing.T) {
 		compareTrios(t, l, old, own, 1)
 		var cpu, ratio, wait, delay []float64
 		for range rounds {
-			before, now := compareTrios(t, l, old, own, 6)
+			before, now := compareTrios(t, l, old, own, windows)
 			cpu, ratio = append(cpu, now.perMessage()), append(ratio, now.perMessage()/before.perMessage())
 			wait, delay = append(wait, now.medianWait()), append(delay, now.medianWait()-before.medianWait())
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s | %s | %s |\n", l.row, spread("%.0f", cpu), spread("%.2f", ratio), spread("%.2f", wait), spread("%.2f", delay))
 	}
-	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, &table)
+	return table.String()
 }
 
 // compareTrios gives both clusters a load in turns, and sums up the windows of each.
