@@ -30,6 +30,11 @@ func (c linkedComet) DeliverVia(origin, sender string, m *bayeux.Message) {
 	c.node.moves.comet.DeliverVia(origin, sender, m)
 }
 
+// AdmitOrigin is called by a link before it joins.
+func (c linkedComet) AdmitOrigin(ctx context.Context, origin string) {
+	c.node.moves.comet.AdmitOrigin(ctx, origin)
+}
+
 // JoinMoves implements [move.Host].
 func (c nodeCloud) JoinMoves() move.Cluster[*comet.Session] {
 	if !c.node.cfg.movesSessions() {

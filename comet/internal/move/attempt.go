@@ -173,7 +173,7 @@ func (d *departure) awaitReady(ctx context.Context, links map[string]uint64) mov
 	m := d.mover
 	var haveLinksChanged bool
 	why := m.awaitLinked(ctx, d.Move, func() bool {
-		ready := d.heardOf(kindReady) // This is read before the links, which answerLeaver relies on.
+		ready := d.heardOf(kindReady) // This is read before the links, which awaitCutMoves relies on.
 		now, steady := m.links()
 		haveLinksChanged = !steady || !maps.Equal(now, links)
 		return haveLinksChanged || (ready != nil && m.hasDeliveredFromStore(ready.Position))

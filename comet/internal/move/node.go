@@ -43,6 +43,8 @@ type Comet[S any] interface {
 	DeliverVia(origin, sender string, m *bayeux.Message)
 	// Takes reports whether a message from a comet belongs into this comet's queue of a session. An empty origin is this comet.
 	Takes(session S, origin string) bool
+	// AdmitOrigin is called before the link to a comet joins. It waits for the moves that have no mark from that comet.
+	AdmitOrigin(ctx context.Context, origin string)
 	// Leave is called before the links close. It waits until no move of other comets depends on them.
 	Leave(ctx context.Context)
 }

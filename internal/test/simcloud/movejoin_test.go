@@ -43,3 +43,49 @@ func TestWebSocketsReachACometThatIsStillLinking(t *testing.T) {
 		})
 	}
 }
+
+// A comet that starts has put no mark into its links, so a move that is past its cut could not divide its messages. On a busy
+// machine, such a move lasts longer than the start.
+func TestCometThatStartsWaitsForAMoveThatIsPastItsCut(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s, _ := startCometAfterACut(c, time.Second)
+		s.expectPollersContinued()
+	})
+}
+
+func TestMoveThatHangsDelaysAStartOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		s, took := startCometAfterACut(c, 9*time.Second)
+		if took > 4*time.Second {
+			c.Errorf("the comet was ready after %v, want about 3 s", took)
+		}
+		s.finishPollers()
+	})
+}
+
+// startCometAfterACut starts a comet while a move waits for a late mark. That comet publishes as soon as it is ready.
+func startCometAfterACut(c *simcloud.Cloud, markDelay time.Duration) (s *askScene, startTime time.Duration) {
+	s = newAskScene(c)
+	p := s.addPoller()
+	next := s.addComet()
+	third := s.addComet()
+	s.beginDrain(third)
+	p.keepPolling(feedPause)
+
+	lateMark := linkBetween(third, s.old)
+	lateMark.Freeze()
+	s.beginMoves(onDrain)
+	c.Until("the new comet has the offer", func() bool { return p.isAt(next) })
+	time.Sleep(hopsOfAMove * hop)
+	time.AfterFunc(markDelay, lateMark.Heal)
+
+	began := time.Now()
+	newcomer := c.StartComet(s.options...)
+	newcomer.Server.WaitReady()
+	startTime = time.Since(began)
+	s.feedPlain(feedPause, newcomer)
+	time.Sleep(markDelay + time.Second)
+	return s, startTime
+}
