@@ -7,6 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -35,6 +36,26 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 		dropTrailers(&rq.ctx.Response.Header)
 	}
 	return !isStreamed, nil
+}
+
+// collect reads what must be known of the body before the head is relayed. It reports whether the whole body was wanted.
+func (b *answerBody) collect(_ *fasthttp.RequestCtx, length int) (isCollected bool) {
+	isCollected = b.rec.isCollected && length <= maxCollectedAnswer
+	switch {
+	case isCollected:
+		b.readAhead(maxCollectedAnswer + 1) // The last read must find the end.
+	case b.rec.sniffer.isWatched(): // The result of a handshake decides about the cookies in the head.
+		b.readAhead(maxBufferedAnswer)
+	}
+	return isCollected
+}
+
+// readAhead reads up to limit bytes of the body before the head is relayed.
+func (b *answerBody) readAhead(limit int64) {
+	b.ahead, b.aheadErr = io.ReadAll(io.LimitReader(b, limit))
+	if b.aheadErr != nil && b.rec.sniffer != nil {
+		b.rec.sniffer.result = fleet.HandshakeError
+	}
 }
 
 // finishCollectedAnswer is called when a whole answer has its final form. A long body is written in parts, because the write timeout
