@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httputil"
 	"runtime"
 	"strings"
 	"sync"
@@ -126,14 +127,14 @@ func TestConversation(t *testing.T) {
 				if err := <-reads; err != nil {
 					t.Errorf("the comet: %v", err)
 				}
+				c.Close()
 				b.waitUntilIdle(a)
 			})
 		})
 	}
 }
 
-// An answer that ends before the body does: the client gets it whole and at once, and
-// both connections end.
+// An answer that ends before the body does: the client gets it whole and at once. Only a refusal ends both connections.
 func TestAnswerWithoutTheBody(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
@@ -165,7 +166,7 @@ func TestAnswerWithoutTheBody(t *testing.T) {
 					if what == "chunked" {
 						want = "much"
 					}
-					if err != nil || string(got) != want || !resp.Close || resp.Status[:3] != answer[9:12] {
+					if err != nil || string(got) != want || resp.Close != (what == "refused") || resp.Status[:3] != answer[9:12] {
 						t.Errorf("%s, %d bytes, close %v, %v", resp.Status, len(got), resp.Close, err)
 					}
 					if took := time.Since(began); took > testenv.Bound(2*time.Second) {
@@ -181,6 +182,75 @@ func TestAnswerWithoutTheBody(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A server may confirm an upload at once, and then go on reading it. Afterwards the client's connection serves its next request.
+func TestConfirmedUploadArrivesWhole(t *testing.T) {
+	t.Parallel()
+	for name, length := range framings {
+		for _, answer := range []string{
+			"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok", "HTTP/1.1 204 No Content\r\n\r\n", chunkedHead + "2\r\nok\r\n0\r\n\r\n",
+		} {
+			t.Run(name+", "+answer[9:12], func(t *testing.T) {
+				testenv.Run(t, func(t *testing.T) {
+					const first, size = 100 << 10, 1 << 20
+					arrived := make(chan int64, 1)
+					b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+						if r.Method == http.MethodGet {
+							return
+						}
+						conn, rw := hijack(w)
+						defer conn.Close()
+						io.WriteString(conn, answer)
+						body := io.LimitReader(rw, size)
+						if r.ContentLength < 0 {
+							body = httputil.NewChunkedReader(rw)
+						}
+						n, _ := io.Copy(io.Discard, body)
+						arrived <- n
+					}))
+					c := openDuplex(b, length(size))
+					c.body.Write(make([]byte, first))
+					if _, err := io.ReadAll(c.answer().Body); err != nil {
+						t.Fatal(err)
+					}
+					c.body.Write(make([]byte, size-first))
+					c.end()
+					if n := <-arrived; n != size {
+						t.Errorf("the server has %d of %d bytes", n, size)
+					}
+					if err := getsAppResponse(t, c); err != nil {
+						t.Errorf("the next request: %v", err)
+					}
+				})
+			})
+		}
+	}
+}
+
+// What the client sends after the server has stopped reading must not be taken for its next request.
+func TestUploadThatItsServerLeavesEndsTheConnection(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		mayClose := make(chan struct{})
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+			conn, _ := hijack(w)
+			io.WriteString(conn, "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n")
+			<-mayClose
+			resetConn(conn)
+		})
+		b := startWithComets(t, quickConfig(), a)
+		const request = "GET /inside HTTP/1.1\r\nHost: h\r\n\r\n"
+		c := openDuplex(b, 1<<30)
+		io.WriteString(c, strings.Repeat(request, 2000))
+		c.answer()
+		close(mayClose)
+		io.WriteString(c, strings.Repeat(request, 50_000))
+		isClosedByPeer(t, c)
+		if n := a.requests(); n != 1 {
+			t.Errorf("the server has got %d requests, want 1", n)
+		}
+	})
 }
 
 // An answer comes while the client pauses within its body.

@@ -1,8 +1,11 @@
 package balancer
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -238,6 +241,29 @@ func TestFormBeforeAnotherServer(t *testing.T) {
 			}
 			if answer := b.raw("GET " + path + "/next HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); !strings.HasSuffix(answer, "\r\n\r\n"+path+"/next") {
 				t.Errorf("the next client is answered %q", answer)
+			}
+		}
+	})
+}
+
+func TestFormsReuseTheirConnection(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			io.WriteString(w, r.RemoteAddr)
+		}))
+		const whole = "--b\r\nContent-Disposition: form-data; name=a\r\n\r\n1\r\n--b--\r\n"
+		for body, isReused := range map[string]bool{whole: true, whole + "GET": false, "--b\r\n": false} {
+			conn := b.connection()
+			br := bufio.NewReader(conn)
+			send := func() string {
+				fmt.Fprintf(conn, "POST /form HTTP/1.1\r\nHost: h\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+				_, from := httpAnswer(t, br)
+				return from
+			}
+			if first, second := send(), send(); (first == second) != isReused {
+				t.Errorf("%q came from %s and then from %s, want the same connection: %v", body, first, second, isReused)
 			}
 		}
 	})

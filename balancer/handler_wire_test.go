@@ -180,7 +180,7 @@ func TestAnswerOnTheWire(t *testing.T) {
 				"HTTP/1.1 304 Not Modified\r\nContent-Length: 99\r\nEtag: \"x\"\r\nConnection: close\r\n\r\n"},
 			{"chunks, with a trailer", "GET",
 				"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-Sum\r\n\r\n3\r\nabc\r\n4\r\ndefg\r\n0\r\nX-Sum: 7\r\n\r\n",
-				"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-Sum\r\nConnection: close\r\n\r\n3\r\nabc\r\n4\r\ndefg\r\n0\r\nX-Sum: 7\r\n\r\n"},
+				"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-Sum\r\nConnection: close\r\n\r\n7\r\nabcdefg\r\n0\r\nX-Sum: 7\r\n\r\n"},
 			{"a length, although a trailer is announced", "GET",
 				"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTrailer: X-Sum\r\n\r\nok",
 				"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTrailer: X-Sum\r\nConnection: close\r\n\r\nok"},

@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
+	"github.com/halleycomet/halley/internal/web/framing"
 )
 
 // blocking is the state of a connection that is served by a goroutine.
@@ -23,14 +24,15 @@ type blocking struct {
 	socket  syscall.RawConn
 	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
 
-	ClientErr    error        // the client broke off within the request
-	Upload       *upload      // passes the body of the present request on; nil when there is none, or it ended
-	ahead        []byte       // unconsumed answer bytes read by an event loop
-	aheadBuffer  *[]byte      // has those bytes, if it is from largeBuffers
-	first        *chunk.Chunk // the beginning of an answer, and how much of it was taken
-	taken        int
-	beforeRead   func() error // see BeginStream
-	isCollecting bool         // see CollectBody
+	form *framing.FormEnd // nil unless the present request has a multipart form
+
+	ClientErr   error        // the client broke off within the request
+	Upload      *upload      // passes the body of the present request on; nil when there is none, or it ended
+	ahead       []byte       // unconsumed answer bytes read by an event loop
+	aheadBuffer *[]byte      // has those bytes, if it is from largeBuffers
+	first       *chunk.Chunk // the beginning of an answer, and how much of it was taken
+	taken       int
+	readTime    time.Duration // for each read of a body; 0: the deadline stays as it is
 
 	// Guarded by Pool.mu.
 	interrupted bool // its wait was interrupted, for the reason in why
@@ -68,17 +70,12 @@ func (b *blocking) interrupt(why Stage) {
 
 // Read reads the answer, beginning with what awaitAnswer has read already.
 func (c *Conn) Read(p []byte) (int, error) {
-	if c.beforeRead != nil {
-		if err := c.beforeRead(); err != nil {
-			return 0, err
-		}
-	}
 	if len(c.ahead) > 0 {
 		return c.readAhead(p), nil
 	}
 	if c.first == nil {
-		if c.isCollecting {
-			c.Conn.SetReadDeadline(time.Now().Add(c.Pool.limits().AnswerTime))
+		if c.readTime > 0 {
+			c.Conn.SetReadDeadline(time.Now().Add(c.readTime))
 		}
 		n, err := c.Conn.Read(p)
 		c.PeerClosed = errors.Is(err, io.EOF)
@@ -95,8 +92,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 
 // CollectBody calls read, which reads a whole body from c. Meanwhile, the server's time begins again with each read.
 func (c *Conn) CollectBody(read func() error) error {
-	c.isCollecting = true
-	defer func() { c.isCollecting = false }()
+	c.readTime = c.Pool.limits().AnswerTime
+	defer func() { c.readTime = 0 }()
 	return read()
 }
 
