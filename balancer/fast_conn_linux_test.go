@@ -367,14 +367,14 @@ func TestFastPathForgetsHalfARequest(t *testing.T) {
 	}
 }
 
-// If a comet answers before it has read the whole request, the connection is not reused.
+// If a comet refuses a request before it has read all of it, the connection is not reused.
 func TestFastPathEarlyAnswer(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	for name, pieces := range map[string][]string{
-		"whole":     {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]"},
-		"in pieces": {"HTTP/1.1 200 OK\r\nContent-Le", "ngth: 2\r\n\r\n[]"},
-		"in chunks": {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n[]\r\n0\r\n\r\n"},
+		"whole":     {"HTTP/1.1 413 No\r\nContent-Length: 2\r\n\r\n[]"},
+		"in pieces": {"HTTP/1.1 413 No\r\nContent-Le", "ngth: 2\r\n\r\n[]"},
+		"in chunks": {"HTTP/1.1 413 No\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n[]\r\n0\r\n\r\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			behind, rest, answered := make(chan string, 1), make(chan struct{}), make(chan struct{})

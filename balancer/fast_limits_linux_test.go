@@ -49,9 +49,9 @@ func TestFastPathParses(t *testing.T) {
 		{"the API", strings.Replace(rawPage, "/page", "/halley/v1/channels", 1), exitOther},
 		{"a HEAD", strings.Replace(rawPage, "GET", "HEAD", 1), exitOther},
 		{"a last header that ends otherwise", strings.Replace(rawPage, "h\r\n", "h\n", 1), exitOther},
-		{"a whole upload", upload(maxBufferedBody, maxBufferedBody), exitNone},
-		{"the start of an upload", upload(maxBufferedBody, maxBufferedBody-1), exitUnfinished},
-		{"a long upload", upload(maxBufferedBody+1, 0), exitLarge},
+		{"a whole upload", upload(maxLoopBody, maxLoopBody), exitNone},
+		{"the start of an upload", upload(maxLoopBody, maxLoopBody-1), exitUnfinished},
+		{"a long upload", upload(maxLoopBody+1, 0), exitLarge},
 	} {
 		var why exitReason
 		b.inLoop(func(l *fastLoop) {

@@ -16,7 +16,7 @@ import (
 )
 
 // fastPath serves the common case: one complete Bayeux or application request, over plain TCP or TLS, whose comet is
-// certain and whose answer is short. The request is read, routed and written in an event loop, without
+// certain and whose answer is plain. The request is read, routed and written in an event loop, without
 // a goroutine; a poll also waits there. Anything unusual goes to the handler, along with the bytes read
 // and the progress made so far. The handler makes all decisions and works without the fast path. So the
 // fast path never refuses a request, answers one itself, or sends one twice.
@@ -27,7 +27,7 @@ type fastPath struct {
 	b       *Balancer
 	metrics *fastMetrics
 	loops   []*fastLoop     // one for each loop
-	workers workerpool.Pool // serve connections that have left the fast path
+	workers workerpool.Pool // serve connections that have left the fast path, and fetch those with TLS to the comets
 
 	// Safe for any goroutine.
 	next    atomic.Uint32

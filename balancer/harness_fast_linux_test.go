@@ -3,8 +3,10 @@ package balancer
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/textproto"
 	"strconv"
 	"syscall"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"golang.org/x/sys/unix"
 )
 
@@ -159,4 +162,55 @@ func waitReadable(t *testing.T, s *eventloop.Socket) {
 			return
 		}
 	}
+}
+
+// forIdleInLoops calls f with each idle connection that the loops have to a server, and returns their number.
+func (r *testBalancer) forIdleInLoops(f func(*upstream.Conn)) (n int) {
+	r.t.Helper()
+	r.inLoops(func(l *fastLoop) {
+		for _, p := range l.pools {
+			for _, w := range p.Idle {
+				f(w)
+				n++
+			}
+		}
+	})
+	return n
+}
+
+// pageClient is one connection for application requests.
+type pageClient struct {
+	net.Conn
+	t  *testing.T
+	br *bufio.Reader
+}
+
+func newPageClient(t *testing.T, conn net.Conn) *pageClient {
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	return &pageClient{Conn: conn, t: t, br: bufio.NewReader(conn)}
+}
+
+// ask sends a request, and returns the whole body of the response.
+func (c *pageClient) ask(request string) string {
+	c.t.Helper()
+	io.WriteString(c, request)
+	_, body := httpAnswer(c.t, c.br)
+	return body
+}
+
+// begin sends a request, and reads only the head of the response.
+func (c *pageClient) begin(request string) *http.Response {
+	c.t.Helper()
+	io.WriteString(c, request)
+	res, err := http.ReadResponse(c.br, nil)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return res
+}
+
+// tellConnection responds with the address from which the request has come, and the length of its body.
+func tellConnection(w http.ResponseWriter, r *http.Request) {
+	n, _ := io.Copy(io.Discard, r.Body)
+	fmt.Fprint(w, r.RemoteAddr, " ", n)
 }

@@ -298,11 +298,30 @@ func TestLoopKnowsWhoIsQuiet(t *testing.T) {
 	if quiet {
 		t.Fatal("quiet after the end")
 	}
-	_, s = adoptedTLS(t, l, &echo{})
-	do(t, l, func() { quiet = s.Quiet() })
-	if quiet {
-		t.Fatal("quiet over TLS, which may have buffered data")
-	}
+}
+
+// The kernel knows nothing of the bytes that TLS has already decrypted.
+func TestSocketWithBufferedTLSDataIsNotQuiet(t *testing.T) {
+	l, _ := startLoop(t)
+	client, s := adoptedTLS(t, l, handlerFunc(func(*Socket, Events) {}))
+	do(t, l, func() {
+		if !s.Quiet() {
+			t.Error("an idle connection is not quiet")
+		}
+		client.Write([]byte("ab"))
+		var got []byte
+		for end := time.Now().Add(20 * time.Second); len(got) < 2 && time.Now().Before(end); {
+			if s.Quiet() && len(got) == 1 {
+				t.Error("the socket is quiet with a byte left")
+			}
+			one := make([]byte, 1)
+			n, _ := s.Read(one)
+			got = append(got, one[:n]...)
+		}
+		if quiet := s.Quiet(); string(got) != "ab" || !quiet {
+			t.Errorf("read %q, and quiet: %v, want all bytes and then quiet", got, quiet)
+		}
+	})
 }
 
 // When the loop ends, it notifies every handler, closes every socket and refuses new work.

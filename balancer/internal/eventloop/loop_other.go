@@ -121,3 +121,12 @@ func Client(conn net.Conn, config *tls.Config) *TLS { return &TLS{tls.Client(con
 
 // SetConn does nothing: no loop ever has the connection.
 func (*TLS) SetConn(net.Conn) {}
+
+// Written is 0, since this system counts no acknowledgements either.
+func (*TLS) Written() uint64 { return 0 }
+
+// CloseWriteTCP fails.
+func (s *Socket) CloseWriteTCP() error { return net.ErrClosed }
+
+// Peek fails.
+func (s *Socket) Peek(int) ([]byte, error) { return nil, net.ErrClosed }

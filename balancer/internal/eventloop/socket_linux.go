@@ -219,19 +219,23 @@ func (s *Socket) MadeProgress() bool {
 	return moved
 }
 
-// Quiet reports whether the peer still has the connection open and there is nothing to read. With TLS
-// this cannot be known, so Quiet returns false.
+// Quiet reports whether the peer still has the connection open and there is nothing to read. TLS may have bytes of its own to
+// read or in its buffer, so with TLS it uses [Socket.Peek].
 func (s *Socket) Quiet() bool {
-	if s.loop == nil || s.tls != nil {
+	switch {
+	case s.loop == nil:
 		return false
+	case s.tls == nil:
+		return rawPeek(s.fd) == syscall.EAGAIN
 	}
-	return rawPeek(s.fd) == syscall.EAGAIN
+	_, err := s.Peek(1)
+	return errors.Is(err, ErrAgain)
 }
 
-// Pending reports whether the current batch has an undelivered read event (data or EOF) for the socket.
-// It makes no system call, so unlike [Socket.Quiet] it misses anything that arrived after the batch was
+// Pending reports whether the loop has an undelivered read event (data or EOF) for the socket.
+// It makes no system call, so unlike [Socket.Quiet] it misses anything that arrived after the current batch was
 // fetched.
-func (s *Socket) Pending() bool { return s.pending }
+func (s *Socket) Pending() bool { return s.pending || s.turn.due }
 
 // Control calls f with the descriptor, for options of the socket.
 func (s *Socket) Control(f func(fd uintptr)) error {
@@ -250,10 +254,11 @@ func (s *Socket) CloseWrite() error {
 	case s.tls != nil:
 		return s.closeWriteTLS()
 	}
-	return s.closeWriteTCP()
+	return s.CloseWriteTCP()
 }
 
-func (s *Socket) closeWriteTCP() error {
+// CloseWriteTCP is CloseWrite without the close_notify of TLS.
+func (s *Socket) CloseWriteTCP() error {
 	return os.NewSyscallError("shutdown", unix.Shutdown(s.fd, unix.SHUT_WR))
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/panicguard"
@@ -40,6 +41,9 @@ func (t *TLS) SetConn(conn net.Conn) { t.transport.Conn = conn }
 // loop.
 func (t *TLS) NetConn() net.Conn { return t.transport.Conn }
 
+// Written returns how many encrypted bytes the kernel has been given.
+func (t *TLS) Written() uint64 { return t.transport.written.Load() }
+
 // tlsTransport is the transport underlying a TLS connection.
 //
 // Package tls treats a failed write as fatal, so in a loop it accepts every write in full and
@@ -48,13 +52,15 @@ func (t *TLS) NetConn() net.Conn { return t.transport.Conn }
 type tlsTransport struct {
 	net.Conn                // nil while in a loop
 	sock            *Socket // nil while in a goroutine
-	unsent          []byte  // what could not be written yet
-	closeAfterFlush bool    // half-close once unsent is flushed
-	progressed      bool    // part of unsent was flushed; see Socket.MadeProgress
-	drained         bool    // the current readTLS has drained the socket
-	hungUp          bool    // there may be an EOF to read that no further event will report
-	readPaused      bool    // data may be unread, because reading paused until unsent is flushed
-	duplex          bool    // reading pauses only if unsent holds much more than a record
+	written         atomic.Uint64
+	flushErr        error  // of the flush that has failed; the kernel reports a reset only once
+	unsent          []byte // what could not be written yet
+	closeAfterFlush bool   // half-close once unsent is flushed
+	progressed      bool   // part of unsent was flushed; see Socket.MadeProgress
+	drained         bool   // the current readTLS has drained the socket
+	hungUp          bool   // there may be an EOF to read that no further event will report
+	readPaused      bool   // data may be unread, because reading paused until unsent is flushed
+	duplex          bool   // reading pauses only if unsent holds much more than a record
 }
 
 // errWouldBlock is returned to package tls when no data is available. It is temporary, so the
@@ -97,19 +103,25 @@ func (t *tlsTransport) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (t *tlsTransport) writeUnbuffered(p []byte) (int, error) {
+func (t *tlsTransport) writeUnbuffered(p []byte) (n int, err error) {
 	if t.sock == nil {
-		return t.Conn.Write(p)
+		n, err = t.Conn.Write(p)
+	} else {
+		n, err = t.sock.writeTCP(p)
 	}
-	return t.sock.writeTCP(p)
+	t.written.Add(uint64(n))
+	return n, err
 }
 
 // flush writes the buffered bytes. It returns ErrAgain if some remain.
 func (t *tlsTransport) flush() error {
-	if len(t.unsent) == 0 {
-		return nil
+	if len(t.unsent) == 0 || t.flushErr != nil {
+		return t.flushErr
 	}
 	n, err := t.writeUnbuffered(t.unsent)
+	if !errors.Is(err, ErrAgain) {
+		t.flushErr = err
+	}
 	t.progressed = t.progressed || n > 0
 	t.unsent = t.unsent[n:]
 	if len(t.unsent) > 0 {
@@ -117,7 +129,7 @@ func (t *tlsTransport) flush() error {
 	}
 	t.unsent = nil
 	if t.closeAfterFlush {
-		return t.sock.closeWriteTCP()
+		return t.sock.CloseWriteTCP()
 	}
 	return nil
 }
@@ -235,7 +247,7 @@ func (s *Socket) closeWriteTLS() error {
 		b.closeAfterFlush = true
 		return nil
 	}
-	return s.closeWriteTCP()
+	return s.CloseWriteTCP()
 }
 
 // flushTimeout is how long the peer has to accept the buffered bytes of a closed connection.

@@ -44,6 +44,21 @@ func (s *Socket) PushBack(p []byte) {
 	}
 }
 
+// Peek reads ahead until it has n bytes or all that have come, and returns them. Read returns them too, but no event reports them again.
+func (s *Socket) Peek(n int) (p []byte, err error) {
+	p = s.TakeBack()
+	if len(p) < n {
+		s.turn.spent = 0 // Otherwise the read might not be tried.
+		more := make([]byte, n-len(p))
+		n, err = s.Read(more)
+		p = append(p, more[:n]...)
+	}
+	if len(p) > 0 {
+		s.turn.unread = new(p)
+	}
+	return p, err
+}
+
 // TakeBack removes and returns what was pushed back and not read again. Call it before Release.
 func (s *Socket) TakeBack() (p []byte) {
 	if s.turn.unread != nil {

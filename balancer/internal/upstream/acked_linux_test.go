@@ -33,7 +33,7 @@ func TestResetWithinARequest(t *testing.T) {
 	for err = nil; err == nil; { // until the write is told
 		_, err = w.Conn.Write([]byte("x")) // as if it were the rest of the request
 	}
-	w.spoiled = true
+	w.noteWrite(0, err)
 	if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail == nil || fail.Stage != Sent {
 		t.Error(fail)
 	}

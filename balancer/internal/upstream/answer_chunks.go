@@ -7,8 +7,8 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 )
 
-// An event loop relays a chunked answer only if that has arrived whole, and has neither extensions nor trailers. The handler streams
-// all others, and decides which of them are malformed.
+// An event loop passes a chunked answer on unchanged only if that has arrived whole, and has neither extensions nor trailers. All others
+// go through a chunkDecoder, which decides which of them are malformed.
 
 var lineEnd = []byte("\r\n")
 

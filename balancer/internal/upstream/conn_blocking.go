@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
-	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 	"github.com/halleycomet/halley/internal/web/framing"
@@ -19,10 +18,9 @@ type blocking struct {
 	from    Origin   // the client that it was opened for
 	binding *Binding // the client connection that it is reserved for; nil if it is shared
 	Conn    net.Conn
-	lent    eventloop.Conn // the same as Conn if an event loop has lent it, and then Source and socket are nil
-	Source  *chunk.Source
-	socket  syscall.RawConn
-	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
+	tcp     net.Conn        // the same as Conn without TLS
+	Source  *chunk.Source   // nil if an event loop has lent the connection
+	socket  syscall.RawConn // likewise
 
 	form *framing.FormEnd // nil unless the present request has a multipart form
 
@@ -58,6 +56,9 @@ func (b *blocking) close(w *Conn, reset bool) {
 		b.first = nil
 	}
 }
+
+// Break ends the reads and writes of another goroutine, which cleans up. It is harmless if the connection has just gone to a loop.
+func (b *blocking) Break() { b.tcp.Close() }
 
 // isOpenAndIdle reports whether the server has neither closed an idle connection nor sent anything on it.
 func (b *blocking) isOpenAndIdle() bool { return b.socket == nil || tcpinfo.IsOpenAndIdle(b.socket) }

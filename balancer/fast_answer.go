@@ -1,0 +1,111 @@
+package balancer
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+)
+
+// OnAnswer is called with the whole answer of the comet.
+func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
+	l := c.loop
+	c.cometConn = nil
+	r := c.beginAnswer(a)
+	r.answer = a.Content(answer, &l.chunks)
+	r.bytesOut = int64(len(r.answer))
+	r.noteSessionUnknown(r.answer)
+	if r.sessionUnknown { // a first loss, which is not delayed; later ones leave the fast path
+		rq := c.parsed()
+		l.b.lossBackoff.NoteLoss(rq.conf.addressKey(rq.IP), rq.ClientID, l.events.Now())
+	}
+	c.endAnswer(&r)
+	if c.write(c.editAnswer(a, answer)) {
+		c.becomeIdle()
+	}
+}
+
+// beginAnswer ends the wait for the comet, and returns the record of the request so far.
+func (c *fastConn) beginAnswer(a upstream.Answer) requestRecord {
+	l := c.loop
+	l.b.noteAnswerBegun(c.comet, c.kind, c.reason)
+	c.endInFlight()
+	if c.app != nil {
+		l.b.noteApplicationStatus(&c.app.keys, c.comet.Current(), a.Status)
+	}
+	l.path.metrics.answers.Inc()
+	isTLSPoll := c.tls != nil && c.kind == recordPoll
+	c.closeAfterWrite = l.stopping || l.b.closesAheadOfStop(isTLSPoll)
+	c.state = clientWriting
+	return requestRecord{
+		began: c.began, waited: l.since(c.began), comet: c.comet, reason: c.reason, kind: c.kind,
+		answeredBy: byComet, status: a.Status, bytesIn: int64(c.bodyLen),
+	}
+}
+
+// endAnswer is called when nothing more is to be read from the comet.
+func (c *fastConn) endAnswer(r *requestRecord) {
+	c.permit.Release()
+	r.ended = c.loop.events.Now()
+	c.loop.b.noteAnswerEnded(r, c)
+}
+
+// editAnswer returns a whole answer, or only its head, as the client is to get it.
+func (c *fastConn) editAnswer(a upstream.Answer, answer []byte) []byte {
+	l := c.loop
+	body := len(answer) - a.Head // with the framing of its chunks
+	var cookies []string
+	if c.app != nil {
+		cookies = c.app.cookies
+	}
+	if idName := c.conf.RequestIDHeader; a.HasHopByHop || idName != "" || len(cookies) > 0 {
+		l.out = a.AppendTo(l.out[:0], answer, idName, c.id.Bytes(), cookies...)
+		answer = l.out
+	}
+	if a.SetsCookie && c.app == nil {
+		answer = c.protectLogin(answer, body)
+	}
+	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {
+		answer = withHeader(answer, body, fasthttp.HeaderStrictTransportSecurity, hsts)
+	}
+	if c.closeAfterWrite {
+		answer = withHeader(answer, body, fasthttp.HeaderConnection, "close")
+	}
+	return answer
+}
+
+// write reports whether the client has taken all of p. Otherwise writeAnswer goes on later, or the connection is closed.
+func (c *fastConn) write(p []byte) bool {
+	n, err := c.sock.Write(p)
+	switch {
+	case errors.Is(err, eventloop.ErrAgain):
+		c.answer = cloneExact(p[n:])
+		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
+	case err != nil:
+		c.close()
+	}
+	return err == nil
+}
+
+// withHeader returns a copy of answer with one more header.
+func withHeader(answer []byte, body int, name, value string) []byte {
+	head := len(answer) - body - len("\r\n")
+	out := append(make([]byte, 0, len(answer)+len(name)+len(value)+len(": \r\n")), answer[:head]...)
+	out = headers.AppendLine(out, name, []byte(value))
+	return append(out, answer[head:]...)
+}
+
+// hasHeader tells whether the head of a request or an answer has a header.
+func hasHeader(head []byte, name string) bool {
+	for line := range bytes.Lines(head) {
+		if len(line) > len(name) && line[len(name)] == ':' && strings.EqualFold(string(line[:len(name)]), name) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,101 @@
+package upstream
+
+import (
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+)
+
+// StreamHandler is an AnswerHandler that can also relay a plain answer in parts. It is aborted if the server is silent for too
+// long, or is given up.
+type StreamHandler interface {
+	AnswerHandler
+	// AcceptsStream is AcceptsAnswer for an answer that is long, or in chunks that are still coming.
+	AcceptsStream(a Answer, head []byte) bool
+	// OnStream is called with the beginning of that answer. The handler gets the rest from [Conn.ReadPart].
+	OnStream(a Answer, head []byte, first Part)
+	// OnPartReady is called when more of the body may have come.
+	OnPartReady()
+}
+
+// Part is a part of a body, with the framing that the client is to get. It is valid until the loop reads again.
+type Part struct {
+	Bytes   []byte
+	Content int // This many of the bytes are no framing.
+	// IsLast says that the connection is no longer the handler's.
+	IsLast bool
+	// IsCut says that the body is malformed after these bytes.
+	IsCut bool
+}
+
+// stream is how far an event loop has come in a body.
+type stream struct {
+	left      int // This is headers.Chunked, or how much is to come.
+	decoder   chunkDecoder
+	isAwaited bool // The server's time is running.
+}
+
+// tryStream is tryRelay for an answer that is to be relayed in parts.
+func (c *Conn) tryStream(a Answer, data []byte) bool {
+	h, relaysStreams := c.Client.(StreamHandler)
+	if !relaysStreams || c.State == ConnSending || !h.AcceptsStream(a, data[:a.Head]) {
+		return false
+	}
+	c.State, c.buf, c.stream = connStreaming, nil, &stream{left: a.Body}
+	c.spoiled = c.spoiled || a.Close
+	c.Sock.ClearTimeout()
+	h.OnStream(a, data[:a.Head], c.takePart(data[a.Head:], len(data)))
+	return true
+}
+
+// ReadPart reads the next part of a stream. The server's time runs only after [eventloop.ErrAgain], since a client may be slow.
+func (c *Conn) ReadPart() (Part, error) {
+	loop := c.loopPool.Loop
+	p := loop.Scratch()
+	n, err := c.Sock.Read(p)
+	if errors.Is(err, eventloop.ErrAgain) && !c.stream.isAwaited {
+		c.stream.isAwaited = true
+		loop.Timeouts(c.Pool.limits().Silence).Set(&c.Sock)
+	}
+	if err != nil {
+		return Part{}, err
+	}
+	c.stream.isAwaited = false
+	c.Sock.ClearTimeout()
+	return c.takePart(p[:n], n), nil
+}
+
+// takePart makes a part of the bytes at the end of a read of that size. With the last part, it frees the connection.
+func (c *Conn) takePart(data []byte, readSize int) Part {
+	p := c.loopPool
+	part, used := c.stream.next(data, p.Room)
+	if part.IsLast {
+		mayHaveMore := readSize == len(p.Loop.Scratch())
+		hasStrayBytes := used < len(data) || (mayHaveMore && !c.Sock.Quiet())
+		c.spoiled = c.spoiled || hasStrayBytes
+		c.stream = nil
+		p.Put(c)
+	}
+	return part
+}
+
+// next returns the part that data brings, and how many of its bytes belong to the body. It frames chunks in room, which it may enlarge.
+func (s *stream) next(data []byte, room *[]byte) (part Part, used int) {
+	if s.left != headers.Chunked {
+		used = min(len(data), s.left)
+		s.left -= used
+		return Part{Bytes: data[:used], Content: used, IsLast: s.left == 0}, used
+	}
+	content := slices.Grow((*room)[:0], ChunkHead+len(data)+ChunkTail)[:ChunkHead]
+	content, used, err := s.decoder.decode(content, data)
+	*room = content
+	part = Part{Bytes: FrameChunk(content), Content: len(content) - ChunkHead, IsLast: errors.Is(err, io.EOF)}
+	part.IsCut = err != nil && !part.IsLast
+	if part.IsLast {
+		part.Bytes = AppendLastChunk(part.Bytes, s.decoder.trailers)
+	}
+	return part, used
+}
