@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -21,6 +22,8 @@ type Server struct {
 	mu    sync.Mutex
 	zone  []dns.RR
 	rcode int // if not 0, the response code for every query
+
+	failures map[uint16]time.Duration // the types of queries that fail, and after what time
 }
 
 // NewServer starts a Server that stops when the test ends.
@@ -76,10 +79,36 @@ func (s *Server) FailAll() {
 	s.rcode = dns.RcodeServerFailure
 }
 
-func (s *Server) answerQuery(w dns.ResponseWriter, q *dns.Msg) {
+// Fail has the queries for one type of record, such as "AAAA", answered with SERVFAIL after a delay.
+func (s *Server) Fail(recordType string, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := new(dns.Msg).SetReply(q)
+	s.failures = map[uint16]time.Duration{dns.StringToType[recordType]: delay}
+}
+
+// Recover undoes Fail and FailAll.
+func (s *Server) Recover() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rcode, s.failures = 0, nil
+}
+
+func (s *Server) answerQuery(w dns.ResponseWriter, q *dns.Msg) {
+	m, delay := s.replyTo(q)
+	time.Sleep(delay)
+	if w.LocalAddr().Network() == "udp" {
+		m.Truncate(dns.MinMsgSize)
+	}
+	_ = w.WriteMsg(m) // the client may have given up
+}
+
+func (s *Server) replyTo(q *dns.Msg) (m *dns.Msg, delay time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if delay, fails := s.failures[q.Question[0].Qtype]; fails {
+		return new(dns.Msg).SetRcode(q, dns.RcodeServerFailure), delay
+	}
+	m = new(dns.Msg).SetReply(q)
 	m.Rcode, m.Authoritative = s.rcode, true
 	known := false
 	for _, rr := range s.zone {
@@ -93,8 +122,5 @@ func (s *Server) answerQuery(w dns.ResponseWriter, q *dns.Msg) {
 	if !known && s.rcode == 0 {
 		m.Rcode = dns.RcodeNameError
 	}
-	if w.LocalAddr().Network() == "udp" {
-		m.Truncate(dns.MinMsgSize)
-	}
-	_ = w.WriteMsg(m) // the client may have given up
+	return m, 0
 }

@@ -1,0 +1,69 @@
+package strictdns
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/dnstest"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func TestFailedQueryFailsOnlyANameThatWasComplete(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server, base := dnstest.InMemory(t, "old.example. 0 A 127.0.0.1")
+		r := &Resolver{Base: base}
+		if _, err := r.LookupNetIP(t.Context(), "ip", "old.example."); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.LookupNetIP(t.Context(), "ip", "new.example."); err == nil || HasFailedQuery(err) {
+			t.Fatalf("got %v, want an unknown name", err)
+		}
+		server.SetZone(t, "old.example. 0 A 127.0.0.1", "new.example. 0 A 127.0.0.2")
+		server.Fail("AAAA", 0)
+		for range 2 {
+			if got, err := r.LookupNetIP(t.Context(), "ip", "old.example."); !HasFailedQuery(err) {
+				t.Errorf("the name that was complete: got %v (%v), want a failed query", got, err)
+			}
+			if got, err := r.LookupNetIP(t.Context(), "ip", "new.example."); len(got) != 1 {
+				t.Errorf("the other name: got %v (%v), want one address", got, err)
+			}
+		}
+	})
+}
+
+func TestPartialAnswerTakesNoLongerThanAPlainLookup(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server, base := dnstest.InMemory(t, "a.example. 0 A 127.0.0.1")
+		server.Fail("AAAA", 500*time.Millisecond)
+		began := time.Now()
+		if _, err := base.LookupIPAddr(t.Context(), "a.example."); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Since(began)+time.Millisecond)
+		defer cancel()
+		if got, err := (&Resolver{Base: base}).LookupIPAddr(ctx, "a.example."); len(got) != 1 {
+			t.Errorf("got %v (%v), want one address", got, err)
+		}
+	})
+}
+
+func TestOnlyUnusedNamesAreForgotten(t *testing.T) {
+	t.Parallel()
+	var r Resolver
+	used, unused := question{name: "used"}, question{name: "unused"}
+	r.noteComplete(used)
+	r.noteComplete(unused)
+	for i := range 3 * maxNames {
+		r.noteComplete(question{name: strconv.Itoa(i)})
+		if !r.wasComplete(used) {
+			t.Fatalf("a name in use was forgotten after %d others", i)
+		}
+	}
+	if r.wasComplete(unused) {
+		t.Error("an unused name is still remembered")
+	}
+}
