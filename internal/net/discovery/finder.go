@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/net/strictdns"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -187,8 +189,12 @@ func (f *Finder) wantedLookups(listed []Entry) map[lookup]bool {
 
 // pollName looks up a name repeatedly until ctx ends.
 func (f *Finder) pollName(ctx context.Context, l lookup, at *watchedName) {
+	dns := f.cfg.Resolver
+	if base, ok := dns.(*net.Resolver); ok {
+		dns = &strictdns.Resolver{Base: base} // It lives as long as the known comets, which stand in for a failed lookup.
+	}
 	for {
-		got, err := lookUp(ctx, f.cfg.Resolver, l)
+		got, err := lookUp(ctx, dns, l)
 		if ctx.Err() != nil {
 			return
 		}

@@ -24,7 +24,7 @@ type finding struct {
 }
 
 // find runs one in a synctest bubble, and waits until it has nothing more to do.
-func find(t *testing.T, d *dnstest.Table, listed ...string) *finding {
+func find(t *testing.T, d Resolver, listed ...string) *finding {
 	t.Helper()
 	f := &finding{t: t}
 	f.lists(listed...)
@@ -112,4 +112,30 @@ func TestNameIsForgotten(t *testing.T) {
 			t.Errorf("%d series for one name; told of a change: %d", f.series(), f.told.Load()-told)
 		}
 	})
+}
+
+func TestFailedQueryKeepsTheKnownComets(t *testing.T) {
+	t.Parallel()
+	for _, entry := range []string{"dns://a.example:80", "srv://_cometd._tcp.example"} {
+		t.Run(entry, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				server, resolver := dnstest.InMemory(t, "a.example. 0 A 127.0.0.1", "a.example. 0 AAAA ::1", "_cometd._tcp.example. 0 SRV 0 1 80 a.example.")
+				server.Fail("AAAA", 0)
+				f := find(t, resolver, entry)
+				mustKeep := func(when string, want int) {
+					t.Helper()
+					time.Sleep(16 * time.Second)
+					if got, _ := f.List(); len(got) != want {
+						t.Fatalf("%s: got %v, want %d comets", when, got, want)
+					}
+				}
+				mustKeep("with a query that has always failed", 1)
+				server.Recover()
+				mustKeep("without a failure", 2)
+				server.Fail("AAAA", 0)
+				mustKeep("with a query that fails again", 2)
+			})
+		})
+	}
 }
