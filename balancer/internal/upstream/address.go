@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/net/strictdns"
 )
 
 // address is what is known about where one comet listens. For a host name, it is the only memory of what the name
@@ -20,12 +21,14 @@ type address struct {
 	// Safe for any goroutine.
 	Resolved   atomic.Pointer[ResolvedAddr] // nil until a connection has succeeded; changed under mu
 	failureLog loglimit.Limiter
+	dns        strictdns.Resolver
 
 	pools int // how many open pools use it; guarded by Connector.mu
 
 	mu sync.Mutex
 	// Guarded by mu.
 	known   []netip.AddrPort // the result of the last successful lookup, without the addresses that have refused since
+	refused []netip.AddrPort // the rest of that result
 	running *lookup          // nil between lookups
 	wasSlow bool             // the previous lookup took longer than lookupPatience
 }
@@ -91,7 +94,28 @@ func (a *address) noteRefused(to netip.AddrPort) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.setKnownLocked(slices.DeleteFunc(slices.Clone(a.known), func(other netip.AddrPort) bool { return other == to }))
+	if slices.Contains(a.known, to) {
+		a.refused = append(a.refused, to)
+		a.setKnownLocked(slices.DeleteFunc(slices.Clone(a.known), func(other netip.AddrPort) bool { return other == to }))
+	}
+}
+
+func (a *address) hasRefused() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.refused) > 0
+}
+
+// restoreRefused undoes noteRefused for the addresses that DNS has returned again, and ignores all others.
+func (a *address) restoreRefused(returned []netip.AddrPort) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, to := range returned {
+		if i := slices.Index(a.refused, to); i >= 0 {
+			a.refused = slices.Delete(a.refused, i, i+1)
+			a.setKnownLocked(append(slices.Clone(a.known), to))
+		}
+	}
 }
 
 // setKnownLocked replaces the known addresses, and keeps the event loops from dialling any other.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/net/strictdns"
 )
 
 // Each dial by name asks DNS, so that a name that moves is followed at once. But a comet does not depend on DNS once its
@@ -66,7 +69,7 @@ func (c *Connector) joinLookup(a *address) (l *lookup, mayBePrompt bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.running == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+		ctx, cancel := context.WithCancel(context.Background())
 		a.running = &lookup{began: time.Now(), cancel: cancel, done: make(chan struct{})}
 		go c.runLookup(ctx, a, a.running)
 	}
@@ -75,7 +78,13 @@ func (c *Connector) joinLookup(a *address) (l *lookup, mayBePrompt bool) {
 
 func (c *Connector) runLookup(ctx context.Context, a *address, l *lookup) {
 	defer l.cancel()
-	l.found, l.err = c.lookUp(ctx, a.name, a.port)
+	l.found, l.err = c.lookUp(ctx, a, a.dns.LookupIPAddr) // Unlike LookupNetIP, it keeps the zones of IPv6 addresses.
+	if strictdns.HasFailedQuery(l.err) && a.hasRefused() {
+		// A server that restarts would otherwise be out of reach for as long as one query fails. A partial answer cannot
+		// vouch for a new address, but it shows that the name still has an old one.
+		partial, _ := c.lookUp(ctx, a, cmp.Or(a.dns.Base, net.DefaultResolver).LookupIPAddr)
+		a.restoreRefused(partial)
+	}
 	a.finishLookup(l)
 	close(l.done)
 	isRemoved := errors.Is(ctx.Err(), context.Canceled)
@@ -97,6 +106,7 @@ func (a *address) finishLookup(l *lookup) {
 	a.running = nil
 	a.wasSlow = time.Since(l.began) > lookupPatience
 	if l.err == nil {
+		a.refused = nil
 		a.setKnownLocked(l.found)
 	}
 }
@@ -110,23 +120,24 @@ func (a *address) cancelLookup() {
 }
 
 // lookUp returns the addresses of a name in the resolver's order of preference.
-func (c *Connector) lookUp(ctx context.Context, name string, port uint16) ([]netip.AddrPort, error) {
-	lookupIPAddr := c.lookupIPAddr
-	if lookupIPAddr == nil {
-		lookupIPAddr = net.DefaultResolver.LookupIPAddr // unlike LookupNetIP, it keeps the zones of IPv6 addresses
+func (c *Connector) lookUp(ctx context.Context, a *address, ask func(context.Context, string) ([]net.IPAddr, error)) ([]netip.AddrPort, error) {
+	if c.lookupIPAddr != nil {
+		ask = c.lookupIPAddr
 	}
-	ips, err := lookupIPAddr(ctx, name)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, err := ask(ctx, a.name)
 	if err != nil {
 		return nil, err
 	}
 	var all []netip.AddrPort
 	for _, ip := range ips {
 		if addr, ok := netip.AddrFromSlice(ip.IP); ok {
-			all = append(all, netip.AddrPortFrom(addr.Unmap().WithZone(ip.Zone), port))
+			all = append(all, netip.AddrPortFrom(addr.Unmap().WithZone(ip.Zone), a.port))
 		}
 	}
 	if len(all) == 0 {
-		return nil, &net.DNSError{Name: name, Err: "no such host", IsNotFound: true}
+		return nil, &net.DNSError{Name: a.name, Err: "no such host", IsNotFound: true}
 	}
 	return all, nil
 }
