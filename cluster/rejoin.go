@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
+	"github.com/halleycomet/halley/internal/net/strictdns"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -193,7 +194,6 @@ func (r *rejoiner) resolveJoinList(ctx context.Context) (addrs []string, ok bool
 				r.logs.logLimited(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
 			}
 			ok = false
-			continue
 		}
 		for _, ip := range ips {
 			at := netip.AddrPortFrom(ip.Unmap(), uint16(port))
@@ -205,6 +205,21 @@ func (r *rejoiner) resolveJoinList(ctx context.Context) (addrs []string, ok bool
 	return addrs, ok
 }
 
+// joinLookup returns the lookup for the names of one join list, for use by one goroutine. If a query fails, it returns the
+// name's last known addresses with the error. A partial answer could lead this node into another site's cluster.
+func joinLookup(base *net.Resolver) func(ctx context.Context, host string) ([]netip.Addr, error) {
+	dns := &strictdns.Resolver{Base: base}
+	known := make(map[string][]netip.Addr)
+	return func(ctx context.Context, host string) ([]netip.Addr, error) {
+		ips, err := dns.LookupNetIP(ctx, "ip", host)
+		if !strictdns.HasFailedQuery(err) {
+			known[host] = ips
+		}
+		return known[host], err
+	}
+}
+
+// resolveHost may return addresses together with an error; see joinLookup.
 func (r *rejoiner) resolveHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip}, nil

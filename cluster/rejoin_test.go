@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -257,4 +259,31 @@ func TestFormerNodesAreKnownAtOnce(t *testing.T) {
 	if nodes := c.View().Nodes; len(nodes) != 1 || nodes[0].Name != "b" || nodes[0].State != Failed {
 		t.Errorf("it knows %v", nodes)
 	}
+}
+
+func TestFailedQueryKeepsTheKnownSeeds(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server, resolver := dnstest.InMemory(t, "seed.example. 0 A 127.0.0.2")
+		s := newFakeRejoiner("seed.example:7946")
+		s.lookup = joinLookup(resolver)
+		mustDial := func(when string, want ...string) {
+			t.Helper()
+			s.dialMissing(t.Context())
+			if got := slices.Sorted(maps.Keys(s.dialled())); !slices.Equal(got, want) {
+				t.Fatalf("%s: dialled %v, want %v", when, got, want)
+			}
+		}
+		server.Fail("AAAA", 0)
+		mustDial("with a query that has always failed", "127.0.0.2:7946")
+		server.Recover()
+		mustDial("without a failure", "127.0.0.2:7946")
+		server.SetZone(t, "seed.example. 0 A 127.0.0.9")
+		server.Fail("AAAA", 0)
+		mustDial("with a query that fails again", "127.0.0.2:7946")
+		server.Recover()
+		mustDial("after the failure", "127.0.0.9:7946")
+		server.SetZone(t)
+		mustDial("without the name")
+	})
 }
