@@ -1,6 +1,8 @@
 package balancer
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"time"
@@ -8,12 +10,13 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/room"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
 // This file reads a Bayeux response in full, whatever its framing and the client's version of HTTP, because the balancer must inspect it.
 
-// maxCollectedAnswer is the longest body that is collected. A longer one is streamed unchanged.
+// maxCollectedAnswer is the longest body that is collected. A longer one is streamed unchanged, and so is one that finds no room.
 const maxCollectedAnswer = 16 << 20
 
 // collectAnswer is like relayAnswer. If the answer is whole, its body is in the client's response, and will be sent with a length.
@@ -25,9 +28,9 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 			done()
 		}
 	}
-	rq.rec.isCollected = true
+	rq.rec.isCollected, rq.rec.collectedFor = true, rq
 	fail = relayAnswer(rq.ctx, w, &rq.conf.Limits, &rq.rec, doneIfStreamed, denied)
-	rq.rec.isCollected = false
+	rq.rec.isCollected, rq.rec.collectedFor = false, nil
 	if fail != nil {
 		return false, fail
 	}
@@ -39,23 +42,46 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 }
 
 // collect reads what must be known of the body before the head is relayed. It reports whether the whole body was wanted.
-func (b *answerBody) collect(_ *fasthttp.RequestCtx, length int) (isCollected bool) {
+func (b *answerBody) collect(ctx *fasthttp.RequestCtx, length int) (isCollected bool) {
 	isCollected = b.rec.isCollected && length <= maxCollectedAnswer
 	switch {
 	case isCollected:
-		b.readAhead(maxCollectedAnswer + 1) // The last read must find the end.
+		b.ahead, b.aheadErr = b.readWhileRoom(ctx, length)
 	case b.rec.sniffer.isWatched(): // The result of a handshake decides about the cookies in the head.
-		b.readAhead(maxBufferedAnswer)
+		b.ahead, b.aheadErr = io.ReadAll(io.LimitReader(b, maxBufferedAnswer))
+	}
+	if b.aheadErr != nil && b.rec.sniffer != nil {
+		b.rec.sniffer.result = fleet.HandshakeError
 	}
 	return isCollected
 }
 
-// readAhead reads up to limit bytes of the body before the head is relayed.
-func (b *answerBody) readAhead(limit int64) {
-	b.ahead, b.aheadErr = io.ReadAll(io.LimitReader(b, limit))
-	if b.aheadErr != nil && b.rec.sniffer != nil {
-		b.rec.sniffer.result = fleet.HandshakeError
+// readWhileRoom reads the body until it ends, becomes too long to collect, or finds no more room. None of these is an error, because
+// the rest can be streamed.
+func (b *answerBody) readWhileRoom(ctx *fasthttp.RequestCtx, length int) ([]byte, error) {
+	const pieceCost = room.PieceSize * wholeBodyCost
+	rq := b.rec.collectedFor
+	var buf room.Buffer
+	defer buf.Free()
+	err := buf.Fill(b, int64(length), maxCollectedAnswer, func() bool {
+		claim := rq.bodies.claimOf(ctx)
+		if claim.TakeOptional(pieceCost) {
+			return true
+		}
+		// Only a collected response can carry the messages of the poll that it replaces.
+		wouldLoseMessages := len(rq.originalPollMessages()) > 0
+		if wouldLoseMessages {
+			claim.Overdraw(pieceCost)
+		}
+		return wouldLoseMessages
+	})
+	switch {
+	case errors.Is(err, room.ErrNoRoom):
+		rq.bodies.uncollected.Inc()
+	case err != nil && !errors.Is(err, room.ErrTooLarge):
+		return nil, fmt.Errorf("collect response: %w", err)
 	}
+	return buf.Bytes(), nil
 }
 
 // finishCollectedAnswer is called when a whole answer has its final form. A long body is written in parts, because the write timeout

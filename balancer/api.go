@@ -32,10 +32,10 @@ func (rq *request) isSessionlessPublish(h *fasthttp.RequestHeader) bool {
 // serveAPI buffers the body, because a comet that is leaving hands the request back.
 func (b *Balancer) serveAPI(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	h := &ctx.Request.Header
+	rq.API = true
 	if !b.bufferBody(ctx, rq, body) {
 		return
 	}
-	rq.API = true
 	if h.IsGet() || (h.IsPost() && len(h.Peek(endpoint.IdempotencyKey)) > 0) {
 		rq.idempotency = idempotent
 	}

@@ -113,7 +113,7 @@ func newMetrics() *metrics {
 		learnt:           counters("learnt_total", "Changes to the sessions remembered by learn-sessions, by kind.", "event"),
 		tunnels:          gauge("tunnels", "Open WebSockets."),
 		held:             gauge("held", "Requests waiting for a server's response."),
-		waiting:          gauge("waiting", "Requests waiting in the balancer for a server or for their turn."),
+		waiting:          gauge("waiting", "Requests waiting in the balancer for a server, for their turn or for memory."),
 		moved:            counters("moved_total", "Clients moved off a draining server, by how they left.", "comet", "how"),
 		reattachedSockets: counters("tunnels_moved_total", "WebSockets that stayed open and continued on another server, by the "+
 			"reason for leaving the previous server.", "reason"),
