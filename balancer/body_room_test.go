@@ -131,6 +131,8 @@ func TestBurstOfLargeRequestsTakesTurns(t *testing.T) {
 			atServer.Add(-1)
 			answerOK(w, r)
 		}))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
 		var wg sync.WaitGroup
 		for range 30 {
 			wg.Go(func() {
@@ -140,6 +142,9 @@ func TestBurstOfLargeRequestsTakesTurns(t *testing.T) {
 			})
 		}
 		wg.Wait()
+		if runtime.ReadMemStats(&after); after.NumForcedGC == before.NumForcedGC {
+			t.Error("the garbage of the bodies was left to pile up, although the total was crowded")
+		}
 		b.untilRoomIsFree()
 	})
 }
@@ -212,13 +217,18 @@ func TestDrainStreamsAResponseWithoutRoomAndWaitsForTheNextPoll(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				sent := `[{"channel":"/news","data":"` + strings.Repeat("x", largeBody) + `"},{"id":"1","channel":"/meta/connect","successful":true}]`
-				left := newFakeComet(t, "a", answerInFraming(framing, "", sent))
-				b := startWithFastPathIf(t, true, quickConfig(), left, newFakeComet(t, "b", answerOK))
+				left, other := newFakeComet(t, "a", answerInFraming(framing, "", sent)), newFakeComet(t, "b", answerInFraming(framing, "", sent))
+				cfg := quickConfig()
+				cfg.Keys = Keys{IP: true} // Only the response then tells the drain that the client is one of its own.
+				b := startWithFastPathIf(t, true, cfg, left, other)
+				if b.postInVersion(version, connectBody("1", "s")); other.requests() > 0 {
+					left = other
+				}
 				release := b.fillRoom()
 				b.drain(left)
 				const polls = 20
 				for i := range polls {
-					if _, got := b.postInVersion(version, connectBody("1", "s"), b.cookieOf(left)+"\r\n"); got != sent {
+					if _, got := b.postInVersion(version, connectBody("1", "s")); got != sent {
 						t.Fatalf("poll %d got %d bytes, want the server's %d bytes", i, len(got), len(sent))
 					}
 					time.Sleep(time.Second)
@@ -230,7 +240,7 @@ func TestDrainStreamsAResponseWithoutRoomAndWaitsForTheNextPoll(t *testing.T) {
 					t.Errorf("got %+v, want the drain to wait for the client", p)
 				}
 				release()
-				if _, got := b.postInVersion(version, connectBody("1", "s"), b.cookieOf(left)+"\r\n"); !strings.Contains(got, "402::") {
+				if _, got := b.postInVersion(version, connectBody("1", "s")); !strings.Contains(got, "402::") {
 					t.Error("the client was not moved when there was room again")
 				}
 				b.untilRoomIsFree()
