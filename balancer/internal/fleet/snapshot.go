@@ -50,6 +50,25 @@ func (s *Snapshot) NumAccepting() int {
 	return n
 }
 
+// NotAccepting returns the comets that get no new sessions, at all or because another ranks better.
+func (s *Snapshot) NotAccepting() []*Comet { return s.outrankedAt(workSession.rank) }
+
+// outrankedAt returns the comets that are barred or have a better one. It finds the best rank only once, because it runs
+// for each snapshot, and a balancer that starts takes a snapshot for each comet.
+func (s *Snapshot) outrankedAt(rankOf rankFunc) (outranked []*Comet) {
+	best := worstRank
+	for _, c := range s.Comets {
+		rank, _ := rankOf(c)
+		best = min(best, rank)
+	}
+	for _, c := range s.Comets {
+		if rank, _ := rankOf(c); rank == worstRank || rank > best {
+			outranked = append(outranked, c)
+		}
+	}
+	return outranked
+}
+
 // HasBetter reports whether any comet ranks better than c for new sessions.
 func (s *Snapshot) HasBetter(c *Comet) bool { return s.hasBetterAt(workSession.rank, c) }
 
