@@ -28,9 +28,9 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 			done()
 		}
 	}
-	rq.rec.isCollected, rq.rec.collectedFor = true, rq
+	rq.rec.collectedFor = rq
 	fail = relayAnswer(rq.ctx, w, &rq.conf.Limits, &rq.rec, doneIfStreamed, denied)
-	rq.rec.isCollected, rq.rec.collectedFor = false, nil
+	rq.rec.collectedFor = nil
 	if fail != nil {
 		return false, fail
 	}
@@ -43,7 +43,7 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 
 // collect reads what must be known of the body before the head is relayed. It reports whether the whole body was wanted.
 func (b *answerBody) collect(ctx *fasthttp.RequestCtx, length int) (isCollected bool) {
-	isCollected = b.rec.isCollected && length <= maxCollectedAnswer
+	isCollected = b.rec.collectedFor != nil && length <= maxCollectedAnswer
 	switch {
 	case isCollected:
 		b.ahead, b.aheadErr = b.readWhileRoom(ctx, length)
