@@ -12,7 +12,7 @@ func (c *fastConn) handOverHandshake(data []byte) {
 	l := c.loop
 	isPlain := !l.rq.out.Held && !headers.AuthenticatesConnection(&l.header)
 	if !isPlain || !l.b.needsOnlyPlace(c.slot) {
-		c.handToHandler(exitHandshake, &handoff{unread: cloneExact(data)})
+		c.handOver(exitHandshake, data)
 		return
 	}
 	c.awaitPlace(&parkedRequest{waitState: waitState{arrived: l.events.Now()}, request: cloneExact(data)})

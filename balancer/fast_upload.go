@@ -12,6 +12,8 @@ import (
 const (
 	maxLoopBody = 47 << 10
 	collectTime = 250 * time.Millisecond
+	// maxCopiedRequest is the longest request that a Bayeux client can keep on the fast path.
+	maxCopiedRequest = framing.MaxHead + maxFastBody
 )
 
 // uploadBuffer has room for the longest upload with the longest head, and for more, so that a request behind it is noticed.
@@ -21,26 +23,35 @@ var uploadBuffers = sync.Pool{New: func() any { return new(uploadBuffer) }}
 
 func isUploadBuffer(b []byte) bool { return cap(b) == len(uploadBuffer{}) }
 
-// keepRequest makes the request that the loop has just parsed the connection's own.
-func (c *fastConn) keepRequest(data []byte) {
-	switch {
-	case isUploadBuffer(c.request): // It has been read into that buffer.
-		c.request = data
-	case c.loop.hasUpload:
-		c.request = append(uploadBuffers.Get().(*uploadBuffer)[:0], data...)
-	default:
-		c.request = append(c.request[:0], data...)
-	}
-}
-
 // readSpace returns a buffer that begins with what has come of the request.
 func (c *fastConn) readSpace() []byte {
 	if isUploadBuffer(c.request) {
 		return c.request[:cap(c.request)]
 	}
-	p := c.loop.events.Scratch()
-	copy(p, c.request)
-	return p
+	if c.loop.spare == nil {
+		c.loop.spare = uploadBuffers.Get().(*uploadBuffer)
+	}
+	copy(c.loop.spare[:], c.request)
+	return c.loop.spare[:]
+}
+
+// keepRequest makes the bytes in the readSpace the connection's own. An upload takes the whole buffer, and any other request a copy.
+func (c *fastConn) keepRequest(data []byte) {
+	switch {
+	case isUploadBuffer(c.request):
+		c.request = data
+	case len(data) > maxCopiedRequest, c.loop.hasUpload:
+		c.request, c.loop.spare = data, nil
+	default:
+		c.request = append(c.request[:0], data...)
+	}
+}
+
+// freeRequest lets other requests use the buffer of one that is over.
+func freeRequest(request []byte) {
+	if isUploadBuffer(request) {
+		uploadBuffers.Put((*uploadBuffer)(request[:cap(request)]))
+	}
 }
 
 // awaitRest keeps the beginning of a request, and limits the wait for the rest.

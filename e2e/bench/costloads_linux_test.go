@@ -2,7 +2,11 @@
 
 package bench
 
-import "github.com/halleycomet/halley/e2e/internal/rig"
+import (
+	"fmt"
+
+	"github.com/halleycomet/halley/e2e/internal/rig"
+)
 
 // costLoad is one row of TestCosts.
 type costLoad struct {
@@ -24,20 +28,44 @@ var costLoads = []costLoad{
 	{name: "bayeux-chunks", text: "a Bayeux response of 10 KB in chunks", perWindow: 500, prepare: exchanges(16, rig.ChunkedBayeux)},
 	{name: "pages", text: "an empty application request", perWindow: 1000, prepare: onOpen(64, rig.Page), timesHAProxy: 1.25},
 	{name: "browser", text: "a browser's request, with a response of 2 KB", perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1.25},
-	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie), timesHAProxy: 2.2},
-	{name: "upload", text: "an upload of 20 KB", perWindow: 500, prepare: exchanges(16, rig.Upload)},
-	{name: "download", text: "a download of 100 KB", perWindow: 300, prepare: exchanges(16, rig.Download)},
-	{name: "chunks", text: "a download of 1 MB in chunks", perWindow: 40, prepare: exchanges(8, rig.ChunkedDownload), timesHAProxy: 1.5},
+	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie), timesHAProxy: 1.25},
+	{name: "upload", text: "an upload of 20 KB", perWindow: 1000, prepare: exchanges(16, rig.Upload), timesHAProxy: 0.8},
+	{name: "form", text: "a form of 20 KB", perWindow: 1000, prepare: exchanges(16, rig.Form), timesHAProxy: 1},
+	{name: "long-upload", text: "an upload of 200 KB", perWindow: 200, prepare: exchanges(16, rig.LongUpload), timesHAProxy: 2},
+	{name: "download", text: "a download of 100 KB", perWindow: 300, prepare: exchanges(16, rig.Download), timesHAProxy: 0.9},
+	{name: "chunks", text: "a download of 1 MB in chunks", perWindow: 40, prepare: exchanges(8, rig.ChunkedDownload), timesHAProxy: 1.2},
 	{name: "messages", text: "a round trip on a WebSocket", perWindow: 2000, prepare: roundTrips, timesHAProxy: 1},
 	{name: "connections", text: "a new connection with one request", perWindow: 500, prepare: newConnections, timesHAProxy: 1},
-	{name: "websockets", text: "a new WebSocket with one round trip", perWindow: 200, prepare: newWebSockets, timesHAProxy: 1.2},
+	{name: "websockets", text: "a new WebSocket with one round trip", perWindow: 200, prepare: newWebSockets, timesHAProxy: 1.3},
 	{name: "tls-requests", text: "TLS: a Bayeux request", isSecure: true, perWindow: 1500, prepare: onOpen(64, rig.Publish), timesHAProxy: 1.1},
 	{name: "tls-browser", text: "TLS: a browser's request", isSecure: true, perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1},
 	{name: "tls-connections", text: "TLS: a new connection with one request", isSecure: true, perWindow: 50, prepare: newConnections, timesHAProxy: 1},
 	{name: "tls-resumed", text: "TLS: the same with a resumed TLS session", isSecure: true, perWindow: 50, prepare: resumedConnections, timesHAProxy: 1},
 	{name: "tls-websockets", text: "TLS: a new WebSocket with one round trip", isSecure: true, perWindow: 50, prepare: newWebSockets, timesHAProxy: 1.2},
-	{name: "servers-tls-browser", text: "TLS to the servers: a browser's request", hasSecureBackends: true, perWindow: 500, prepare: exchanges(64, rig.BrowserPage)},
-	{name: "servers-tls-upload", text: "TLS to the servers: an upload of 20 KB", hasSecureBackends: true, perWindow: 100, prepare: exchanges(16, rig.Upload)},
+	{name: "servers-tls-browser", text: "TLS to the servers: a browser's request", hasSecureBackends: true, perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1},
+	{name: "servers-tls-upload", text: "TLS to the servers: an upload of 20 KB", hasSecureBackends: true, perWindow: 500, prepare: exchanges(16, rig.Upload), timesHAProxy: 0.9},
+}
+
+// sizeLoads returns the rows of TestCostsBySize: bodies from 1 KB to 10 MB in each direction, with and without TLS on each side.
+func sizeLoads() (loads []costLoad) {
+	for _, tls := range []struct {
+		name             string
+		clients, servers bool
+	}{{"plain", false, false}, {"tls", true, false}, {"servers-tls", false, true}, {"both-tls", true, true}} {
+		for _, size := range []int{1000, 12_000, 55_000, 400_000, 10_000_000} {
+			for _, kind := range []struct {
+				name     string
+				exchange *rig.Exchange
+			}{{"upload", rig.UploadOf(size)}, {"download", rig.DownloadOf(size, false)}, {"chunks", rig.DownloadOf(size, true)}} {
+				name := fmt.Sprintf("%s-%s-%dk", tls.name, kind.name, size/1000)
+				loads = append(loads, costLoad{
+					name: name, text: name, isSecure: tls.clients, hasSecureBackends: tls.servers,
+					perWindow: min(max(10_000_000/size, 4), 400), prepare: exchanges(4, kind.exchange),
+				})
+			}
+		}
+	}
+	return loads
 }
 
 const (

@@ -22,13 +22,18 @@ const (
 )
 
 // TestCosts measures the CPU time that each proxy needs for a request, a message and a new connection.
-func TestCosts(t *testing.T) {
+func TestCosts(t *testing.T) { printCosts(t, costWindows, func() []costLoad { return costLoads }) }
+
+// TestCostsBySize has many rows, and therefore few windows. It is for comparing two balancers.
+func TestCostsBySize(t *testing.T) { printCosts(t, costWindows/4, sizeLoads) }
+
+func printCosts(t *testing.T, windows int, loads func() []costLoad) {
 	rounds := number(t, costsVar, 0)
 	if rounds == 0 {
 		t.Skipf("skipped: %s is not set", costsVar)
 	}
-	chosen := chooseRows(t, costsRowsVar, costLoads, func(l costLoad) string { return l.name })
-	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, measureCosts(t, rounds, costWindows, chosen))
+	chosen := chooseRows(t, costsRowsVar, loads(), func(l costLoad) string { return l.name })
+	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, measureCosts(t, rounds, windows, chosen))
 }
 
 // measureCosts returns a table of CPU times and rates as markdown.

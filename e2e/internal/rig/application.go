@@ -3,6 +3,7 @@ package rig
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 )
@@ -12,9 +13,10 @@ type Exchange struct {
 	// Body is that of the response, without any framing.
 	Body string
 
-	line     string // the request line, by which the backend knows the exchange
-	upload   string // the request's body
-	response []byte
+	line       string // the request line, by which the backend knows the exchange
+	upload     string // the request's body
+	uploadType string
+	response   []byte
 }
 
 // The exchanges of a browser that is logged in.
@@ -22,6 +24,8 @@ var (
 	BrowserPage     = withLength("GET /account", "", 2<<10, "")
 	PageWithCookie  = withLength("GET /visit", "", 2<<10, "Set-Cookie: last_visit=1798761600; Path=/; HttpOnly\r\n")
 	Upload          = withLength("POST /documents", strings.Repeat("u", 20<<10), 2<<10, "")
+	LongUpload      = withLength("POST /documents", strings.Repeat("u", 200<<10), 2<<10, "")
+	Form            = asForm(withLength("POST /documents", "", 2<<10, ""), 20<<10)
 	Download        = withLength("GET /script", "", 100<<10, "")
 	ChunkedDownload = inChunks("GET /export", "", 1<<20)
 	ChunkedBayeux   = inChunks("POST /cometd/chunks", publishBody, 10<<10)
@@ -49,7 +53,7 @@ const (
 )
 
 func newExchange(methodAndTarget, upload string, size int) *Exchange {
-	return &Exchange{Body: padded(replyForm, size), line: methodAndTarget + " HTTP/1.1", upload: upload}
+	return &Exchange{Body: padded(replyForm, size), line: methodAndTarget + " HTTP/1.1", upload: upload, uploadType: "application/json"}
 }
 
 func withLength(methodAndTarget, upload string, size int, moreHeaders string) *Exchange {
@@ -68,11 +72,37 @@ func inChunks(methodAndTarget, upload string, size int) *Exchange {
 	return e
 }
 
+// asForm makes the request a form with a file of random bytes.
+func asForm(e *Exchange, size int) *Exchange {
+	const boundary = "----FormBoundary7MA4YWxkTrZu0gW"
+	file := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(file) // It cannot fail.
+	e.upload = fmt.Sprintf("--%s\r\nContent-Disposition: form-data; name=file\r\n\r\n%s\r\n--%[1]s--\r\n", boundary, file)
+	e.uploadType = "multipart/form-data; boundary=" + boundary
+	return e
+}
+
+// UploadOf returns an upload of any size.
+func UploadOf(size int) *Exchange {
+	return withLength("POST /documents", strings.Repeat("u", size), 2<<10, "")
+}
+
+// DownloadOf returns a download of any size, with a length or in chunks.
+func DownloadOf(size int, isChunked bool) *Exchange {
+	target := fmt.Sprintf(downloadForm, size, isChunked)
+	if isChunked {
+		return inChunks(target, "", size)
+	}
+	return withLength(target, "", size, "")
+}
+
+const downloadForm = "GET /size/%d/%t"
+
 // Request returns the request of the browser with this cookie.
 func (e *Exchange) Request(cookie string) []byte {
 	request := fmt.Appendf(nil, "%s\r\n%sCookie: %s; BAYEUX_BROWSER=%s; HALLEY_SERVER=%[4]s\r\n", e.line, browserHeaders, applicationCookies, cookie)
 	if e.upload != "" {
-		request = fmt.Appendf(request, "Content-Type: application/json\r\nContent-Length: %d\r\n", len(e.upload))
+		request = fmt.Appendf(request, "Content-Type: %s\r\nContent-Length: %d\r\n", e.uploadType, len(e.upload))
 	}
 	return append(request, "\r\n"+e.upload...)
 }
@@ -84,5 +114,15 @@ func responseTo(line []byte) []byte {
 			return e.response
 		}
 	}
-	return reply
+	var size int
+	var isChunked bool
+	if !bytes.HasPrefix(line, []byte("GET /size/")) {
+		return reply
+	}
+	if _, err := fmt.Sscanf(string(line), downloadForm, &size, &isChunked); err != nil {
+		return reply
+	}
+	e := DownloadOf(size, isChunked)
+	exchanges = append(exchanges, e) // Only the backend's one goroutine gets here.
+	return e.response
 }

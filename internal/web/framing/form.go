@@ -42,8 +42,12 @@ func (f *FormEnd) cutDelimiter(part []byte) (rest []byte, isFound bool) {
 	if at := bytes.Index(seam, f.delimiter); at >= 0 {
 		return part[at+size-len(f.before):], true
 	}
-	if _, rest, isFound = bytes.Cut(part, f.delimiter); isFound {
-		return rest, true
+	// A search for the leading dashes is slow, because a form has so many.
+	distinct := bytes.TrimLeft(f.delimiter, "-")
+	if at := bytes.Index(part, distinct); at >= 0 {
+		if _, rest, isFound = bytes.Cut(part[max(0, at-size):], f.delimiter); isFound {
+			return rest, true
+		}
 	}
 	if len(part) <= size {
 		part = seam
