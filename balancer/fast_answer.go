@@ -17,7 +17,7 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 	l := c.loop
 	c.cometConn = nil
 	r := c.beginAnswer(a)
-	r.answer = a.Content(answer, &l.chunks)
+	r.answer = a.Content(answer, &l.answers.Chunks)
 	r.bytesOut = int64(len(r.answer))
 	r.noteSessionUnknown(r.answer)
 	if r.sessionUnknown { // a first loss, which is not delayed; later ones leave the fast path
@@ -84,12 +84,18 @@ func (c *fastConn) write(p []byte) bool {
 	n, err := c.sock.Write(p)
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
-		c.answer = cloneExact(p[n:])
+		c.keepAnswer(cloneExact(p[n:]))
 		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
 	case err != nil:
 		c.close()
 	}
 	return err == nil
+}
+
+// keepAnswer sets what the client has yet to take.
+func (c *fastConn) keepAnswer(rest []byte) {
+	c.loop.answers.Backlog += len(rest) - len(c.answer)
+	c.answer = rest
 }
 
 // withHeader returns a copy of answer with one more header.

@@ -19,12 +19,9 @@ func (c *fastConn) AcceptsStream(a upstream.Answer, head []byte) bool {
 
 // OnStream implements upstream.StreamHandler.
 func (c *fastConn) OnStream(a upstream.Answer, head []byte, first upstream.Part) {
-	l := c.loop
 	c.app.counted.add(1) // until endStream
 	c.app.stream = new(c.beginAnswer(a))
-	l.out = append(append(l.out[:0], c.editAnswer(a, head)...), first.Bytes...)
-	first.Bytes = l.out
-	if c.writePart(first) {
+	if c.writePart(first.WithHead(c.editAnswer(a, head), &c.loop.out)) {
 		c.relayRest()
 	}
 }

@@ -39,7 +39,7 @@ func lend(t *testing.T, ahead []byte) *loan {
 	}
 	t.Cleanup(func() { l.server.Close() })
 	pool := &Pool{open: 1, limits: func() *Limits { return &Limits{MaxIdle: 1, MaxIdleTime: time.Hour, AnswerTime: time.Minute} }}
-	l.Conn = (&LoopPool{Loop: loops.Next(), Pool: pool}).NewConn()
+	l.Conn = (&LoopPool{Loop: loops.Next(), Pool: pool, Scratch: new(Scratch)}).NewConn()
 	l.inLoop(func() {
 		if err = l.loopPool.Loop.Adopt(&l.Sock, client, l.Conn); err == nil {
 			l.leaveLoop(ahead)

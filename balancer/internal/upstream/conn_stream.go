@@ -29,6 +29,20 @@ type Part struct {
 	IsLast bool
 	// IsCut says that the body is malformed after these bytes.
 	IsCut bool
+
+	before []byte // This directly precedes Bytes in its buffer, and may be overwritten.
+}
+
+// WithHead returns the first part behind its head, so that both take one write. If it has to copy the part, it does so into room.
+func (p Part) WithHead(head []byte, room *[]byte) Part {
+	if at := len(p.before) - len(head); at >= 0 {
+		copy(p.before[at:], head)
+		p.Bytes = p.before[at : len(p.before)+len(p.Bytes)]
+	} else {
+		*room = append(append((*room)[:0], head...), p.Bytes...)
+		p.Bytes = *room
+	}
+	return p
 }
 
 // stream is how far an event loop has come in a body.
@@ -38,8 +52,8 @@ type stream struct {
 	isAwaited bool // The server's time is running.
 }
 
-// tryStream is tryRelay for an answer that is to be relayed in parts.
-func (c *Conn) tryStream(a Answer, data []byte) bool {
+// tryStream is tryRelay for an answer that is to be relayed in parts. mayHaveMore says that the read has filled its buffer.
+func (c *Conn) tryStream(a Answer, data []byte, mayHaveMore bool) bool {
 	h, relaysStreams := c.Client.(StreamHandler)
 	if !relaysStreams || c.State == ConnSending || !h.AcceptsStream(a, data[:a.Head]) {
 		return false
@@ -47,33 +61,35 @@ func (c *Conn) tryStream(a Answer, data []byte) bool {
 	c.State, c.buf, c.stream = connStreaming, nil, &stream{left: a.Body}
 	c.spoiled = c.spoiled || a.Close
 	c.Sock.ClearTimeout()
-	h.OnStream(a, data[:a.Head], c.takePart(data[a.Head:], len(data)))
+	first := c.takePart(data[a.Head:], mayHaveMore)
+	if a.Body != headers.Chunked {
+		first.before = data[:a.Head]
+	}
+	h.OnStream(a, data[:a.Head], first)
 	return true
 }
 
 // ReadPart reads the next part of a stream. The server's time runs only after [eventloop.ErrAgain], since a client may be slow.
 func (c *Conn) ReadPart() (Part, error) {
-	loop := c.loopPool.Loop
-	p := loop.Scratch()
+	p := c.loopPool.Scratch.readSpace()
 	n, err := c.Sock.Read(p)
 	if errors.Is(err, eventloop.ErrAgain) && !c.stream.isAwaited {
 		c.stream.isAwaited = true
-		loop.Timeouts(c.Pool.limits().Silence).Set(&c.Sock)
+		c.loopPool.Loop.Timeouts(c.Pool.limits().Silence).Set(&c.Sock)
 	}
 	if err != nil {
 		return Part{}, err
 	}
 	c.stream.isAwaited = false
 	c.Sock.ClearTimeout()
-	return c.takePart(p[:n], n), nil
+	return c.takePart(p[:n], n == len(p)), nil
 }
 
-// takePart makes a part of the bytes at the end of a read of that size. With the last part, it frees the connection.
-func (c *Conn) takePart(data []byte, readSize int) Part {
+// takePart makes a part of the bytes that were read. With the last part, it frees the connection.
+func (c *Conn) takePart(data []byte, mayHaveMore bool) Part {
 	p := c.loopPool
-	part, used := c.stream.next(data, p.Room)
+	part, used := c.stream.next(data, &p.Scratch.Chunks)
 	if part.IsLast {
-		mayHaveMore := readSize == len(p.Loop.Scratch())
 		hasStrayBytes := used < len(data) || (mayHaveMore && !c.Sock.Quiet())
 		c.spoiled = c.spoiled || hasStrayBytes
 		c.stream = nil

@@ -1,0 +1,22 @@
+package upstream
+
+import "testing"
+
+func TestReadsShrinkWhileClientsAreBehind(t *testing.T) {
+	t.Parallel()
+	for backlog, want := range map[int]int{0: largeRead, maxBacklog: largeRead, maxBacklog + 1: smallRead} {
+		if got := len((&Scratch{Backlog: backlog}).readSpace()); got != want || got <= MaxLoopAnswer {
+			t.Errorf("with a backlog of %d, a read takes %d bytes, want %d", backlog, got, want)
+		}
+	}
+}
+
+func TestFirstPartFollowsItsEditedHead(t *testing.T) {
+	t.Parallel()
+	for _, head := range []string{"h", "head", "a longer head"} {
+		data := []byte("HEADbody and stray bytes")
+		if got := (Part{before: data[:4], Bytes: data[4:8]}).WithHead([]byte(head), new([]byte)); string(got.Bytes) != head+"body" {
+			t.Errorf("got %q, want %q", got.Bytes, head+"body")
+		}
+	}
+}
