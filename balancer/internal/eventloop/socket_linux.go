@@ -99,8 +99,8 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 	if l.file == nil {
 		return ErrNoLoop
 	}
-	family, to := sockaddr(addr)
-	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
+	to := sockaddrOf(addr)
+	fd, err := unix.Socket(int(to.Addr.Family), unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
 	if err != nil {
 		return os.NewSyscallError("socket", err)
 	}
@@ -111,7 +111,7 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 		}
 	}
 	setTCPOptions(uintptr(fd))
-	if err := unix.Connect(fd, to); err != nil && !errors.Is(err, unix.EINPROGRESS) {
+	if err := rawConnect(fd, &to); err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		unix.Close(fd)
 		return os.NewSyscallError("connect", err)
 	}
@@ -122,19 +122,6 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to net
 		return fmt.Errorf("eventloop: dial: %w", err)
 	}
 	return nil
-}
-
-func sockaddr(addr netip.AddrPort) (family int, to unix.Sockaddr) {
-	if ip := addr.Addr().Unmap(); ip.Is4() {
-		return unix.AF_INET, &unix.SockaddrInet4{Port: int(addr.Port()), Addr: ip.As4()}
-	}
-	to6 := &unix.SockaddrInet6{Port: int(addr.Port()), Addr: addr.Addr().As16()}
-	if zone := addr.Addr().Zone(); zone != "" {
-		if i, err := net.InterfaceByName(zone); err == nil {
-			to6.ZoneId = uint32(i.Index)
-		}
-	}
-	return unix.AF_INET6, to6
 }
 
 // Loop returns the socket's loop, or nil if the socket is closed.
@@ -259,7 +246,7 @@ func (s *Socket) CloseWrite() error {
 
 // CloseWriteTCP is CloseWrite without the close_notify of TLS.
 func (s *Socket) CloseWriteTCP() error {
-	return os.NewSyscallError("shutdown", unix.Shutdown(s.fd, unix.SHUT_WR))
+	return os.NewSyscallError("shutdown", rawShutdown(s.fd))
 }
 
 // Close closes the socket; more than once is harmless.

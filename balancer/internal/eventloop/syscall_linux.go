@@ -49,6 +49,22 @@ func pollReadyEvents(epoll int, events []unix.EpollEvent) (int, error) {
 // rawClose closes a socket. Only a linger time could make that block, and the balancer sets none.
 func rawClose(fd int) { _, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd), 0, 0) }
 
+// rawShutdown ends what this side sends.
+func rawShutdown(fd int) error {
+	if _, _, errno := syscall.RawSyscall(unix.SYS_SHUTDOWN, uintptr(fd), unix.SHUT_WR, 0); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// rawConnect begins to connect a socket that does not block.
+func rawConnect(fd int, to *unix.RawSockaddrAny) error {
+	if _, _, errno := syscall.RawSyscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(to)), unix.SizeofSockaddrAny); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
 // rawAccept returns the next connection of a TCP listener and the address of its peer, or EAGAIN.
 func rawAccept(listener int) (int, *net.TCPAddr, syscall.Errno) {
 	for {
@@ -84,4 +100,22 @@ func addrPortOf(raw *unix.RawSockaddrAny) netip.AddrPort {
 		ip = ip.WithZone(strconv.FormatUint(uint64(v6.Scope_id), 10))
 	}
 	return netip.AddrPortFrom(ip, port)
+}
+
+// sockaddrOf is the inverse of addrPortOf.
+func sockaddrOf(addr netip.AddrPort) (raw unix.RawSockaddrAny) {
+	v4 := (*unix.RawSockaddrInet4)(unsafe.Pointer(&raw))
+	binary.BigEndian.PutUint16((*[2]byte)(unsafe.Pointer(&v4.Port))[:], addr.Port())
+	if ip := addr.Addr().Unmap(); ip.Is4() {
+		v4.Family, v4.Addr = unix.AF_INET, ip.As4()
+		return raw
+	}
+	v6 := (*unix.RawSockaddrInet6)(unsafe.Pointer(&raw))
+	v6.Family, v6.Addr = unix.AF_INET6, addr.Addr().As16()
+	if zone := addr.Addr().Zone(); zone != "" {
+		if i, err := net.InterfaceByName(zone); err == nil {
+			v6.Scope_id = uint32(i.Index)
+		}
+	}
+	return raw
 }

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -40,14 +41,18 @@ func TestResetWithinARequest(t *testing.T) {
 	w.Close()
 }
 
-// A system that does not count acknowledged bytes reports 0, even for an open connection.
+// A system that does not count acknowledged bytes reports 0, as Linux does for a socket that is not connected.
 func TestAcksThatAreNotCounted(t *testing.T) {
-	for acked, want := range map[uint64]bool{0: false, 1: true, 100: true} {
-		if n, known := ackedOf(&unix.TCPInfo{Bytes_acked: acked}, nil); n != acked || known != want {
-			t.Errorf("%d: %d, known %v", acked, n, known)
+	for _, family := range []int{unix.AF_INET, unix.AF_UNIX} {
+		fd, err := unix.Socket(family, unix.SOCK_STREAM, 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if _, known := ackedOf(nil, unix.ENOPROTOOPT); known {
-		t.Error("it is known of no connection of TCP")
+		file := os.NewFile(uintptr(fd), "")
+		raw, _ := file.SyscallConn()
+		if n, known := Acked(raw); known {
+			t.Errorf("family %d: %d bytes are known to be acknowledged", family, n)
+		}
+		file.Close()
 	}
 }
