@@ -1,12 +1,13 @@
 package rig
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Usage is what a process and its children have used so far, or hold now.
@@ -50,31 +51,19 @@ func UsageOf(pid int) (Usage, error) {
 	return u, nil
 }
 
-// tick is the unit of times in /proc/PID/stat: USER_HZ, which is 100 on every
-// architecture that Go runs on.
-const tick = 10 * time.Millisecond
+// cpuClockOf returns the ID of a process's CPU clock, as clock_getcpuclockid(3) makes it. /proc has the same time only in steps of 10 ms.
+func cpuClockOf(pid int) int32 { return int32(^pid<<3 | 2) }
 
 func usage(pid int) (u Usage, err error) {
+	var cpu unix.Timespec
+	if err := unix.ClockGettime(cpuClockOf(pid), &cpu); err != nil {
+		return u, fmt.Errorf("CPU time: %w", err)
+	}
+	u.CPU = time.Duration(cpu.Nano())
 	dir := "/proc/" + strconv.Itoa(pid)
-	text, err := os.ReadFile(dir + "/stat")
-	if err != nil {
-		return u, err
-	}
-	// The name stands in parentheses and may hold anything; utime and stime are the
-	// 12th and 13th field behind it.
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
-	if len(fields) < 13 {
-		return u, fmt.Errorf("%s/stat has %d fields behind the name", dir, len(fields))
-	}
-	for _, f := range fields[11:13] {
-		n, err := strconv.ParseInt(string(f), 10, 64)
-		if err != nil {
-			return u, fmt.Errorf("%s/stat: %w", dir, err)
-		}
-		u.CPU += time.Duration(n) * tick
-	}
 	// Exact, where status has counters that each thread brings up to date now and then.
-	if text, err = os.ReadFile(dir + "/smaps_rollup"); err != nil {
+	text, err := os.ReadFile(dir + "/smaps_rollup")
+	if err != nil {
 		return u, err
 	}
 	for line := range strings.Lines(string(text)) {
