@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"crypto/tls"
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -68,7 +69,7 @@ func TestHalfCloseEndsAPollOverTLSInALoop(t *testing.T) {
 		return c.cometConn != nil && c.cometConn.State == upstream.ConnWaiting && a.requests() == 1
 	})
 	b.fast.forLoopPools(resourcesOf(b.comet(a)).pool, func(p *upstream.LoopPool) { p.HalfClosePolls(1) })
-	if err, body := <-ended, c.ask(""); err != io.EOF || body != `[{"channel":"/a"}]` {
+	if err, body := <-ended, c.ask(""); !errors.Is(err, io.EOF) || body != `[{"channel":"/a"}]` {
 		t.Errorf("the comet has read %v, and the client %q, want the end of the stream and the message", err, body)
 	}
 }
