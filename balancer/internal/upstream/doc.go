@@ -7,7 +7,8 @@
 // acknowledged none of its bytes (see [ackCounts]). Only [ReadAnswer] decides where an answer ends and
 // which of its headers are passed on.
 //
-// Event loops have their own lock-free pools ([LoopPool]), whose connections are counted in the Pool.
+// Event loops have their own lock-free pools ([LoopPool]), whose connections are counted in the Pool. They get
+// those with TLS from the Pool, and give them back after 250 ms without a request (conn_tls.go).
 // Both use the same Conn type: in an event loop, [Conn.SendAsync] sends a request and reports the result to a
 // [Receiver]. For both, conn.go decides how a request failed and whether the connection can be reused.
 //
