@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -189,7 +190,8 @@ func TestConfirmedUploadArrivesWhole(t *testing.T) {
 	t.Parallel()
 	for name, length := range framings {
 		for _, answer := range []string{
-			"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok", "HTTP/1.1 204 No Content\r\n\r\n", chunkedHead + "2\r\nok\r\n0\r\n\r\n",
+			"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok", "HTTP/1.1 201 Created\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
+			"HTTP/1.1 204 No Content\r\n\r\n", chunkedHead + "2\r\nok\r\n0\r\n\r\n",
 		} {
 			t.Run(name+", "+answer[9:12], func(t *testing.T) {
 				testenv.Run(t, func(t *testing.T) {
@@ -226,6 +228,29 @@ func TestConfirmedUploadArrivesWhole(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLostServerEndsAConfirmedUpload(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+			conn, _ := hijack(w)
+			defer conn.Close()
+			io.WriteString(conn, "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n")
+			<-t.Context().Done()
+		})
+		b := startWithComets(t, quickConfig(), a)
+		c := openDuplex(b, 1<<40)
+		defer c.Close()
+		go io.Copy(c.body, &flood{t: t})
+		c.answer()
+		time.Sleep(time.Second)
+		b.interruptForOutage(b.comet(a), upstream.Lost)
+		time.Sleep(time.Millisecond)
+		if n := b.comet(a).Load.Busy.Load(); n != 0 {
+			t.Errorf("the server's load is still %d", n)
+		}
+	})
 }
 
 // What the client sends after the server has stopped reading must not be taken for its next request.

@@ -84,7 +84,8 @@ func (c *fastConn) write(p []byte) bool {
 	n, err := c.sock.Write(p)
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
-		c.keepAnswer(cloneExact(p[n:]))
+		c.answer = cloneExact(p[n:])
+		c.loop.answers.SlowClients++
 		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
 	case err != nil:
 		c.close()
@@ -92,10 +93,12 @@ func (c *fastConn) write(p []byte) bool {
 	return err == nil
 }
 
-// keepAnswer sets what the client has yet to take.
-func (c *fastConn) keepAnswer(rest []byte) {
-	c.loop.answers.Backlog += len(rest) - len(c.answer)
-	c.answer = rest
+// dropAnswer lets go of what the client had yet to take.
+func (c *fastConn) dropAnswer() {
+	if c.answer != nil {
+		c.answer = nil
+		c.loop.answers.SlowClients--
+	}
 }
 
 // withHeader returns a copy of answer with one more header.

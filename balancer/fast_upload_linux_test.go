@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -48,6 +49,28 @@ func TestOnlyABusySiteReusesConnectionsForUploads(t *testing.T) {
 	}
 }
 
+// A server that has left a body unread may take it for a request.
+func TestConnectionOfARareOrRefusedUploadIsNotReused(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	for _, tc := range []struct {
+		isCommon     bool
+		status, idle int
+	}{{false, 200, 0}, {true, 403, 0}, {true, 303, 1}} {
+		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			w.WriteHeader(tc.status)
+		}))
+		if tc.isCommon {
+			b.makeUploadsCommon()
+		}
+		newPageClient(t, b.connection()).ask(rawUploadOf(20_000))
+		if idle := b.idleInLoops(); idle != tc.idle {
+			t.Errorf("%+v: %d connections are idle", tc, idle)
+		}
+	}
+}
+
 func TestSlowUploadIsStreamed(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
@@ -68,6 +91,49 @@ func TestSlowUploadIsStreamed(t *testing.T) {
 	}
 }
 
+// clientWithSmallServerBuffer returns a client whose next upload does not fit into the buffers on the way to the server.
+func (r *testBalancer) clientWithSmallServerBuffer() *pageClient {
+	r.makeUploadsCommon()
+	c := newPageClient(r.t, r.connection())
+	c.ask(rawPage)
+	r.forIdleInLoops(func(w *upstream.Conn) {
+		_ = w.Sock.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF, 1) })
+	})
+	return c
+}
+
+func TestAnswerOfAServerThatStopsReadingIsRelayed(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, _ *bufio.Reader, _ string, length int) bool {
+		io.WriteString(conn, "HTTP/1.1 303 See Other\r\nContent-Length: 0\r\n\r\n")
+		if length > 0 {
+			<-t.Context().Done()
+		}
+		return true
+	}))
+	c := b.clientWithSmallServerBuffer()
+	io.WriteString(c, rawUploadOf(maxLoopBody))
+	b.untilFast("the wait has ended after the answer", func(c *fastConn) bool {
+		if !hasSeenEarlyAnswer(c) {
+			return false
+		}
+		c.cometConn.Ready(nil, eventloop.Expired)
+		return true
+	})
+	if res := c.begin(""); res.StatusCode != http.StatusSeeOther {
+		t.Errorf("got %s, want the server's 303", res.Status)
+	}
+}
+
+func hasSeenEarlyAnswer(c *fastConn) bool {
+	if c.cometConn == nil || c.cometConn.State != upstream.ConnSending {
+		return false
+	}
+	seen, _ := c.cometConn.Sock.Peek(0)
+	return len(seen) > 0
+}
+
 // The upload does not fit into the buffers, so the confirmation comes while the loop is still sending.
 func TestLoopFinishesAnUploadThatIsConfirmedEarly(t *testing.T) {
 	t.Parallel()
@@ -82,20 +148,9 @@ func TestLoopFinishesAnUploadThatIsConfirmedEarly(t *testing.T) {
 		}
 		return true
 	}))
-	b.makeUploadsCommon()
-	c := newPageClient(t, b.connection())
-	c.ask(rawPage)
-	b.forIdleInLoops(func(w *upstream.Conn) {
-		_ = w.Sock.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF, 1) })
-	})
+	c := b.clientWithSmallServerBuffer()
 	io.WriteString(c, rawUploadOf(maxLoopBody))
-	b.untilFast("the loop has seen the confirmation", func(c *fastConn) bool {
-		if c.cometConn == nil || c.cometConn.State != upstream.ConnSending {
-			return false
-		}
-		seen, _ := c.cometConn.Sock.Peek(0)
-		return len(seen) > 0
-	})
+	b.untilFast("the loop has seen the confirmation", hasSeenEarlyAnswer)
 	close(mayRead)
 	if body, n := c.ask(""), <-arrived; body != "ok" || n != maxLoopBody {
 		t.Errorf("the client has %q, and the server %d of %d bytes", body, n, maxLoopBody)

@@ -210,13 +210,17 @@ func (s *Socket) MadeProgress() bool {
 // read or in its buffer, so with TLS it uses [Socket.Peek].
 func (s *Socket) Quiet() bool {
 	switch {
-	case s.loop == nil:
+	case s.loop == nil, s.turn.unread != nil:
 		return false
 	case s.tls == nil:
 		return rawPeek(s.fd) == syscall.EAGAIN
 	}
 	_, err := s.Peek(1)
-	return errors.Is(err, ErrAgain)
+	isQuiet := errors.Is(err, ErrAgain)
+	if !isQuiet {
+		s.postReadable() // The kernel no longer reports what has been read.
+	}
+	return isQuiet
 }
 
 // Pending reports whether the loop has an undelivered read event (data or EOF) for the socket.

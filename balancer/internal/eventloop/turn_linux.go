@@ -44,7 +44,8 @@ func (s *Socket) PushBack(p []byte) {
 	}
 }
 
-// Peek reads ahead until it has n bytes or all that have come, and returns them. Read returns them too, but no event reports them again.
+// Peek reads ahead until it has n bytes or all that have come, and returns them.
+// Read returns them too, but no event reports them again.
 func (s *Socket) Peek(n int) (p []byte, err error) {
 	p = s.TakeBack()
 	if len(p) < n {

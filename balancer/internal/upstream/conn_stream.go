@@ -71,7 +71,7 @@ func (c *Conn) tryStream(a Answer, data []byte, mayHaveMore bool) bool {
 
 // ReadPart reads the next part of a stream. The server's time runs only after [eventloop.ErrAgain], since a client may be slow.
 func (c *Conn) ReadPart() (Part, error) {
-	p := c.loopPool.Scratch.readSpace()
+	p := c.loopPool.Scratch.readSpace(smallPartRead)
 	n, err := c.Sock.Read(p)
 	if errors.Is(err, eventloop.ErrAgain) && !c.stream.isAwaited {
 		c.stream.isAwaited = true

@@ -32,6 +32,8 @@ func (f *fetch) Run(worker *workerpool.Worker) {
 
 func (c *Conn) finishFetch(w *Conn, fail *Failure) {
 	switch isAwaited := c.Client != nil; {
+	case !isAwaited && w != nil && w.reused:
+		c.Pool.putShared(w, w.IdleSince)
 	case !isAwaited && w != nil:
 		c.Pool.Put(w)
 	case !isAwaited:

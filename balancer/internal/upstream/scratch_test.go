@@ -4,9 +4,9 @@ import "testing"
 
 func TestReadsShrinkWhileClientsAreBehind(t *testing.T) {
 	t.Parallel()
-	for backlog, want := range map[int]int{0: largeRead, maxBacklog: largeRead, maxBacklog + 1: smallRead} {
-		if got := len((&Scratch{Backlog: backlog}).readSpace()); got != want || got <= MaxLoopAnswer {
-			t.Errorf("with a backlog of %d, a read takes %d bytes, want %d", backlog, got, want)
+	for slow, want := range map[int]int{0: largeRead, maxSlowClients: largeRead, maxSlowClients + 1: smallFirstRead} {
+		if got := len((&Scratch{SlowClients: slow}).readSpace(smallFirstRead)); got != want || got <= MaxLoopAnswer {
+			t.Errorf("with %d slow clients, a read takes %d bytes, want %d", slow, got, want)
 		}
 	}
 }

@@ -10,7 +10,8 @@
 // Until then it returns partial answers, because at some sites one query always fails. Use it only where the result
 // of an earlier lookup can stand in for a failed one.
 //
-// A query has failed if it ends in a timeout, a network error or SERVFAIL. The C library's resolver, which the released
+// A query has failed if it ends in a timeout, a network error or SERVFAIL. Go takes REFUSED for an answer.
+// The C library's resolver, which the released
 // programs do not use, hides such failures.
 //
 // # Goroutines and locks

@@ -2,7 +2,7 @@ package balancer
 
 import "testing"
 
-func TestLoopCountsWhatASlowClientHasYetToTakeUntilItLeaves(t *testing.T) {
+func TestLoopCountsASlowClientUntilItLeaves(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	b, conn := startWithSlowClient(t, quickConfig())
