@@ -183,12 +183,6 @@ func TestOnlyADrainTellsTheCometThatItsClientMoves(t *testing.T) {
 	}
 }
 
-func sharingSessions() Config {
-	cfg := quickConfig()
-	cfg.Routing.SharedSessions = true
-	return cfg
-}
-
 var waysToLeave = map[string]func(*testBalancer, *fakeComet){
 	"kill":  func(_ *testBalancer, c *fakeComet) { c.kill() },
 	"drain": (*testBalancer).drain,
