@@ -135,6 +135,9 @@ func (d *durable) readPageAfter(ctx context.Context, name string, after uint64, 
 	if err != nil || after >= span.End {
 		return History{Page: store.Page{Through: after}}, err
 	}
+	if !d.journal.Follows(span.Log) {
+		return History{}, journal.ErrAway // the position was checked against the log before a restore
+	}
 	page, err := d.store.Read(ctx, store.Query{After: after, Channel: name, MaxRecords: limit, MaxBytes: historyBytes})
 	if hole, ok := errors.AsType[*store.LostError](err); ok {
 		return History{Page: store.Page{Through: hole.Through}, Gap: resume.Expired}, nil

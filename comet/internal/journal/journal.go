@@ -51,6 +51,7 @@ type Journal struct {
 	// guarded by mu
 	ring     ring
 	span     store.Span
+	followed string             // the ID of the log that the ring is from
 	lost     uint64             // the end of the newest hole that a read has met
 	asked    int                // how many questions for the span have begun
 	storeErr error              // the result of the last one
@@ -100,6 +101,13 @@ func (j *Journal) Log(ctx context.Context) string {
 		span, _ = j.refreshSpan(ctx)
 	}
 	return span.Log
+}
+
+// Follows reports whether the reader has reached the log with this ID. Until then, the coverage may be that of a former log.
+func (j *Journal) Follows(log string) bool {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	return j.followed == log
 }
 
 // Run reads the store until ctx ends.
@@ -159,7 +167,7 @@ func (j *Journal) followStore(ctx context.Context, began time.Time, late bool) {
 		from = min(from, position)
 	}
 	j.mu.Lock()
-	j.ring, j.restart = newRing(from), restart
+	j.ring, j.followed, j.restart = newRing(from), span.Log, restart
 	lapsed := j.head.Swap(from) != 0
 	if j.span.Log != span.Log {
 		restart()

@@ -69,6 +69,8 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	// The page ends at the head. Beyond it, the store may have been restored, which the coverage does not show yet.
+	head := j.Head()
 	read, err := j.cfg.Store.Read(ctx, store.Query{After: after, Channel: name, MaxRecords: limit, MaxBytes: fetchBytes})
 	if hole, ok := errors.AsType[*store.LostError](err); ok {
 		j.mu.Lock()
@@ -81,12 +83,12 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 		return Page{}, resume.Expired, nil
 	case err != nil:
 		return Page{}, "", err
-	case read.Through <= after:
+	case min(read.Through, head) <= after:
 		return Page{}, "", ErrAway // a node answered that knows less than the ring
 	}
-	page := Page{Through: read.Through}
+	page := Page{Through: min(read.Through, head)}
 	for _, r := range read.Records {
-		if bayeux.ValidChannel(r.Channel) {
+		if r.Position <= head && bayeux.ValidChannel(r.Channel) {
 			page.Entries = append(page.Entries, newEntry(r))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
@@ -43,22 +44,23 @@ func TestRepeatedListIsConfirmedOnlyAsFarAsItIsStored(t *testing.T) {
 			t.Parallel()
 			s := newScriptedStore(t)
 			list := must(s.encodeRun(entriesOf("a", 4), batchLimits{most: size{maxBatchRecords, maxBatchBytes}}))
-			info := js.StreamInfo{Config: s.newStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: c.synced, Msgs: c.synced}}
+			info := js.StreamInfo{Config: s.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: c.synced, Msgs: c.synced}}
 			info.Config.Replicas = 1
-			s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.stream, func() []*nats.Msg {
+			s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.Stream, func() []*nats.Msg {
 				return []*nats.Msg{{Data: must(json.Marshal(info))}}
 			})
-			s.answer(s.directGetSubject(), func() []*nats.Msg {
-				parts := partsOfAnAnswer(s.log+"a", []uint64{11, 12, 13})
+			s.answer(s.DirectGetSubject(), func() []*nats.Msg {
+				parts := partsOfAnAnswer(s.Log+"a", []uint64{11, 12, 13})
 				for i, index := range c.stored {
 					parts[i].Header.Set(js.MsgIDHeader, list.messages[index].Header.Get(js.MsgIDHeader))
 				}
 				return parts
 			})
 
+			v := must(s.renewView(info.Config, time.Now()))
 			ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 			defer cancel()
-			got, err := retry(ctx, s.Store, func(*nats.Conn) ([]uint64, error) { return s.findStored(ctx, list.messages, 10) })
+			got, err := retry(ctx, s.Store, func(*nats.Conn) ([]uint64, error) { return s.findStored(ctx, v, list.messages, 10) })
 			if err != nil || !slices.Equal(got, c.want) {
 				t.Errorf("got the positions %v and the error %v, want %v", got, err, c.want)
 			}

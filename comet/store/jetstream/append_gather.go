@@ -20,7 +20,7 @@ type turn struct {
 	// after its first attempt. Further calls do nothing.
 	alone func()
 
-	first  uint64 // the sequence number of the run's first message, unless the batch has failed
+	first  uint64 // the position of the run's first message, unless the batch has failed
 	err    error
 	shared bool // the batch had other runs too
 }

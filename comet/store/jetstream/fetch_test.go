@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -38,8 +39,8 @@ func TestAnswerThatHasLostARecordIsAskedForAgain(t *testing.T) {
 			t.Parallel()
 			s := newScriptedStore(t)
 			isFirstAnswer := true
-			s.answer(s.directGetSubject(), func() []*nats.Msg {
-				parts := partsOfAnAnswer(s.log+"news", want)
+			s.answer(s.DirectGetSubject(), func() []*nats.Msg {
+				parts := partsOfAnAnswer(s.Log+"news", want)
 				if isFirstAnswer {
 					parts = slices.Delete(parts, lost, lost+1)
 				}
@@ -50,7 +51,7 @@ func TestAnswerThatHasLostARecordIsAskedForAgain(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 			defer cancel()
 			got, err := retry(ctx, s.Store, func(conn *nats.Conn) (positions []uint64, err error) {
-				records, err := s.getDirect(ctx, conn, getRequest{From: 1, Batch: batchRecords})
+				records, err := s.getDirect(ctx, conn, natslog.Get{From: 1, Batch: natslog.BatchRecords})
 				for _, r := range records {
 					positions = append(positions, r.Position)
 				}

@@ -11,6 +11,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 var _ store.Shared = (*Store)(nil)
@@ -22,14 +23,17 @@ func (s *Store) updateStream(ctx context.Context, conn *nats.Conn, change func(*
 	if err != nil {
 		return err
 	}
-	changed, err := change(info)
+	changed, err := change(info.StreamInfo)
 	if err != nil || !changed {
 		return err
+	}
+	if !info.view.isFresh() { // the update could give a restored log the configuration of the former one
+		return errViewChanged
 	}
 	err = s.callStreamAPI(ctx, conn, "UPDATE", info.Config, &struct{}{})
 	// Replicas agree on an update in their Raft log, but a single node that responds too late may not have saved it.
 	inDoubt := info.Config.Replicas == 1 && errors.Is(err, context.DeadlineExceeded)
-	if inDoubt || hasCode(err, codeUpdateFailed) {
+	if inDoubt || natslog.HasCode(err, codeUpdateFailed) {
 		s.updateFailed.Store(true)
 	}
 	return err
@@ -76,12 +80,13 @@ func (s *Store) AmendCoverage(ctx context.Context, amend func(store.Coverage, st
 	return retry(ctx, s, func(conn *nats.Conn) (next store.Coverage, err error) {
 		err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 			var old store.Coverage
-			if err := json.Unmarshal([]byte(info.Config.Metadata[coverageKey]), &old); err != nil {
-				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, coverageKey, s.stream, err)
+			if err := json.Unmarshal([]byte(info.Config.Metadata[natslog.CoverageKey]), &old); err != nil {
+				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, natslog.CoverageKey, s.Stream, err)
 			}
-			next = amend(maps.Clone(old), positionsOf(info))
+			all, _ := natslog.ParseJumps(info.Config) // streamInfo has checked them
+			next = amend(maps.Clone(old), all.Span(info))
 			text, err := json.Marshal(next)
-			info.Config.Metadata[coverageKey] = string(text)
+			info.Config.Metadata[natslog.CoverageKey] = string(text)
 			return !maps.Equal(old, next), err
 		})
 		return next, err

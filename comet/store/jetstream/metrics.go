@@ -6,6 +6,8 @@ import (
 
 	js "github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // gauges describe the log as its leader sees it.
@@ -17,7 +19,7 @@ var gauges = []struct {
 	{newDesc("max_bytes", "The log's limit on size."), func(i *js.StreamInfo) float64 { return float64(i.Config.MaxBytes) }},
 	{newDesc("age_seconds", "Age of the log's oldest message."), func(i *js.StreamInfo) float64 { return oldestAge(i).Seconds() }},
 	{newDesc("max_age_seconds", "The log's limit on age."), func(i *js.StreamInfo) float64 { return i.Config.MaxAge.Seconds() }},
-	{newDesc("nodes_missing", "Nodes that the store's leader does not hear from."), func(i *js.StreamInfo) float64 { return float64(countMissingNodes(i)) }},
+	{newDesc("nodes_missing", "Nodes that the store's leader does not hear from."), func(i *js.StreamInfo) float64 { return float64(natslog.CountMissingNodes(i)) }},
 }
 
 func newDesc(name, help string) *prometheus.Desc {
@@ -49,7 +51,7 @@ func (s *Store) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	for _, g := range gauges {
-		out <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, g.value(info))
+		out <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, g.value(info.StreamInfo))
 	}
 }
 
@@ -59,16 +61,4 @@ func oldestAge(info *js.StreamInfo) time.Duration {
 		return 0
 	}
 	return max(0, info.TimeStamp.Sub(info.State.FirstTime))
-}
-
-func countMissingNodes(info *js.StreamInfo) int {
-	missing := info.Config.Replicas - 1 // the leader does not list itself
-	if info.Cluster != nil {
-		for _, replica := range info.Cluster.Replicas {
-			if !replica.Offline && replica.Active > 0 && replica.Active < leaderLease {
-				missing--
-			}
-		}
-	}
-	return max(0, missing)
 }

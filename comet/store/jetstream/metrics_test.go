@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	js "github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/halleycomet/halley/comet/store"
@@ -57,25 +56,5 @@ func TestMetricsSayHowFarTheLogReaches(t *testing.T) {
 	most := time.Since(begun[1]).Seconds()
 	if g["bytes"] < 1e6 || g["bytes"] > 1<<20 || g["age_seconds"] < least || g["age_seconds"] > most {
 		t.Errorf("a full log: %v, want an age from %v to %v", g, least, most)
-	}
-}
-
-func TestCountMissingNodes(t *testing.T) {
-	t.Parallel()
-	heard := &js.PeerInfo{Active: time.Second}
-	for name, c := range map[string]struct {
-		followers []*js.PeerInfo
-		want      int
-	}{
-		"all there":   {[]*js.PeerInfo{heard, heard}, 0},
-		"frozen":      {[]*js.PeerInfo{heard, {Active: time.Minute}}, 1},
-		"stopped":     {[]*js.PeerInfo{heard, {Active: time.Second, Offline: true}}, 1},
-		"never heard": {[]*js.PeerInfo{heard, {}}, 1},
-		"removed":     {[]*js.PeerInfo{heard}, 1},
-	} {
-		info := &js.StreamInfo{Config: js.StreamConfig{Replicas: 3}, Cluster: &js.ClusterInfo{Replicas: c.followers}}
-		if got := countMissingNodes(info); got != c.want {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
-		}
 	}
 }

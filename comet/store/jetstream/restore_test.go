@@ -8,6 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -71,9 +72,9 @@ func TestLogInUseIsNotMarkedAsRestored(t *testing.T) {
 	}
 	s := open(t, cfg)
 	conn, _ := operator(t, s)
-	s.announceUse(conn) // on a slow machine, s may be between two connections
+	s.AnnounceUse(conn) // on a slow machine, s may be between two connections
 	must(conn.RTT())
-	if _, err := MarkRestored(t.Context(), cfg); !errors.Is(err, errInUse) {
+	if _, err := MarkRestored(t.Context(), cfg); !errors.Is(err, natslog.ErrInUse) {
 		t.Errorf("MarkRestored: %v", err)
 	}
 }

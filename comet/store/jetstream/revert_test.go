@@ -6,9 +6,6 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
-	"time"
-
-	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/engine"
@@ -76,20 +73,5 @@ func TestLogThatRevertsUnderACometIsMarked(t *testing.T) {
 			}
 			storetest.Same(t, "the log", storetest.ReadAll(t, s, first.Position-1, "/a"), want)
 		})
-	}
-}
-
-func TestLogThatRevertsBelowAnEarlierMarkStaysReadable(t *testing.T) {
-	t.Parallel()
-	info := &js.StreamInfo{Config: layoutOf(defaultName).newStream(1)}
-	for i, end := range []uint64{20, 10} {
-		info.State.LastSeq = end
-		if err := addPositionJump(info, time.Unix(int64(i+1), 0)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	all, err := parseJumps(info.Config)
-	if want := uint64(2_000_001); err != nil || all.positionOf(11) != want {
-		t.Errorf("got the jumps %v and the error %v, want the next record at %d", all, err, want)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 func TestWhenLimitsAreLowered(t *testing.T) {
@@ -59,10 +61,10 @@ func FuzzMetadata(f *testing.F) {
 		if got := parseWantedLimits(text).renew(own, own, time.Now()).highest(); !got.covers(own) {
 			t.Errorf("the limits are %v", got)
 		}
-		all, _ := parseJumps(js.StreamConfig{Metadata: map[string]string{layoutKey: restoredVersion, jumpsKey: text}})
+		all, _ := natslog.ParseJumps(js.StreamConfig{Metadata: map[string]string{natslog.LayoutKey: natslog.Jumping, natslog.JumpsKey: text}})
 		sequence := uint64(n) + 1
-		for _, position := range []uint64{all.positionOf(sequence), all.positionAfter(sequence)} {
-			if got, err := all.sequenceOf(position); got != sequence || err != nil {
+		for _, position := range []uint64{all.PositionOf(sequence), all.PositionAfter(sequence)} {
+			if got, err := all.SequenceOf(position); got != sequence || err != nil {
 				t.Errorf("%d is at %d, which leads to %d, %v", sequence, position, got, err)
 			}
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // scrubPeriod is the number of checks for each block that is read again. A round through 1 GiB takes about 22 minutes.
@@ -96,7 +98,7 @@ func (w *watcher) recordLogStarts(s *server.Server) error {
 		for _, stream := range account.Streams {
 			if log := all[stream.Name]; log != nil {
 				_ = log.NoteStart(stream.State.FirstSeq)
-			} else if strings.HasPrefix(stream.Name, streamPrefix) {
+			} else if strings.HasPrefix(stream.Name, natslog.StreamPrefix) {
 				return fmt.Errorf("%s lacks the folder %s", w.logs.dir, stream.Name)
 			}
 		}

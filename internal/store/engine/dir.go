@@ -14,6 +14,9 @@ import (
 
 const nodeFile = "halley-node"
 
+// ErrLocked means that another engine runs on the directory.
+var ErrLocked = errors.New("in use by another process, which has to stop first; comets share a store by its URL, not by its directory")
+
 // claimDir takes a directory for a role, until the result is closed or the process ends.
 func claimDir(dir, role string) (_ io.Closer, err error) {
 	defer func() {

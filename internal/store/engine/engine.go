@@ -9,6 +9,10 @@
 // directory, and says in one line which node it belongs to. NATS would drop the data of a node that came back in another
 // role, so that is refused.
 //
+// The folder halley-socket, which only its owner can enter, has a Unix socket for the operator's commands. See [Dir].
+//
+// A single node lets its positions jump at each start, before it serves, because its directory may be an earlier copy.
+//
 // After a failed write, as on a full disk, NATS writes nothing more. Run then starts it again, until that works.
 //
 // # Reads and damage
@@ -29,6 +33,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -85,14 +90,19 @@ func (e *Engine) Run(ctx context.Context) error {
 		return err
 	}
 	defer lock.Close()
+	defer e.serveSocket()()
 	started := false
+	noteStart := sync.OnceFunc(func() {
+		started = true
+		close(e.ready)
+	})
 	for {
-		err := e.serve(ctx, func() {
-			if !started {
-				started = true
-				close(e.ready)
-			}
-		})
+		err := e.serve(ctx, true, noteStart)
+		if errors.Is(err, errNoJump) && ctx.Err() == nil {
+			// A node with a full disk must still serve reads. It needs a new server, since NATS reports a jump that it has not saved.
+			e.cfg.Log.Warn("store starts without a jump in its positions; if its directory is a copy, run comet store-restore", zap.Error(err))
+			err = e.serve(ctx, false, noteStart)
+		}
 		if ctx.Err() != nil {
 			return nil
 		} else if !started {
@@ -112,7 +122,7 @@ func (e *Engine) Run(ctx context.Context) error {
 }
 
 // serve runs one server until it is of no more use, or ctx ends.
-func (e *Engine) serve(ctx context.Context, started func()) error {
+func (e *Engine) serve(ctx context.Context, jump bool, started func()) error {
 	logs, err := e.openLogs(ctx)
 	if err != nil {
 		return err
@@ -132,8 +142,12 @@ func (e *Engine) serve(ctx context.Context, started func()) error {
 		if fault := faultOf(s); fault != "" {
 			return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, fault)
 		}
-		err = recordLogEnds(n.conn, logs)
+		if jump {
+			err = jumpPositions(ctx, n.conn, logs)
+		}
+		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
+	err = cmp.Or(err, answerVerifications(n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}

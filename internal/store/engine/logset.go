@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/halleycomet/halley/internal/store/logfiles"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // NATS's folders within the directory.
@@ -18,9 +19,6 @@ const (
 	streamsDir = natsDir + "/$G/streams"
 	raftDir    = natsDir + "/$SYS/_js_"
 )
-
-// streamPrefix begins the name of each stream that package jetstream makes.
-const streamPrefix = "halley-"
 
 // logSet has the files of a node's logs, for one run of its server.
 type logSet struct {
@@ -46,9 +44,9 @@ func (ls *logSet) list() (map[string]*logfiles.Log, error) {
 	found := map[string]*logfiles.Log{}
 	for _, entry := range entries {
 		name := entry.Name()
-		if log := ls.byStream[name]; log != nil {
+		if log := ls.byStream[name]; log != nil && !log.IsReplaced() {
 			found[name] = log
-		} else if entry.IsDir() && strings.HasPrefix(name, streamPrefix) {
+		} else if entry.IsDir() && strings.HasPrefix(name, natslog.StreamPrefix) {
 			found[name] = logfiles.Open(filepath.Join(ls.dir, name), ls.replica)
 		}
 	}

@@ -1,7 +1,9 @@
 package logfiles
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -45,6 +47,29 @@ func (l *Log) CheckStopped() ([]Flaw, error) {
 		flaws = slices.DeleteFunc(flaws, func(f Flaw) bool { return f.after >= noted.End })
 	}
 	return flaws, err
+}
+
+// Verify checks and syncs the files. It returns how many records they have, and the last sequence number.
+func (l *Log) Verify() (records, end uint64, err error) {
+	noted := l.extent.get()
+	all, err := l.scan(noBlock)
+	if err != nil {
+		return 0, 0, err
+	}
+	if flaws := l.findFlaws(all, noted); len(flaws) > 0 {
+		return 0, 0, errors.New(flaws[0].String())
+	}
+	for _, b := range all {
+		err = errors.Join(err, syncPath(l.blockPath(b.number)))
+		for _, c := range b.chunks {
+			records += c.last - c.first + 1
+		}
+	}
+	// A restore may also have created the folder of all streams.
+	for _, folder := range []string{"msgs", ".", "..", "../.."} {
+		err = errors.Join(err, syncPath(filepath.Join(l.dir, folder)))
+	}
+	return records, all.lastSequence(), err
 }
 
 // knownExtent also has an end for the directory of a release that noted none.

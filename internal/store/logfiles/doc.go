@@ -1,4 +1,4 @@
-// Package logfiles reads, checks and mends the files in which NATS keeps a stream.
+// Package logfiles reads, checks and mends the files in which NATS keeps a stream, and writes them for a restore.
 //
 // NATS itself steps over a record whose checksum is wrong, cuts a file at such a record when it recovers, and holds up
 // appends while it searches for a subject. Here there is one rule: records are read in order, each is checked, and no

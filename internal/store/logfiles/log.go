@@ -1,6 +1,7 @@
 package logfiles
 
 import (
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -16,6 +17,7 @@ import (
 type Log struct {
 	dir, stream string
 	replica     bool
+	created     string // by meta.inf, or empty if that could not be read
 	extent      extentFile
 	scanned     atomic.Pointer[blocks]
 
@@ -51,7 +53,22 @@ func Open(dir string, replica bool) *Log {
 	l := &Log{dir: dir, stream: filepath.Base(dir), replica: replica}
 	l.extent.load(filepath.Join(dir, extentName))
 	l.scanned.Store(&blocks{})
+	l.created = l.readCreated()
 	return l
+}
+
+// IsReplaced reports whether the folder now has another stream, as after a restore. What is known of this one would make
+// that look damaged.
+func (l *Log) IsReplaced() bool {
+	created := l.readCreated()
+	return created != "" && created != l.created
+}
+
+func (l *Log) readCreated() string {
+	var meta struct{ Created string }
+	text, _ := os.ReadFile(filepath.Join(l.dir, metaName))
+	_ = json.Unmarshal(text, &meta) // NATS itself reports that
+	return meta.Created
 }
 
 func (l *Log) blockPath(number int) string {

@@ -38,14 +38,19 @@ func (l *Log) FinishMetaWrite() (finished bool, err error) {
 	}
 	var config struct{ Name string }
 	isValid := json.Unmarshal(meta, &config) == nil && config.Name == l.stream
-	checksum := newChecksum(l.stream)
-	checksum.Write(meta)
-	want := hex.EncodeToString(checksum.Sum(nil))
+	want := metaSum(l.stream, meta)
 	if !isValid || string(sum) == want {
 		return false, nil
 	}
 	err = WriteFile(sumPath, []byte(want))
 	return err == nil, err
+}
+
+// metaSum returns the content of meta.sum.
+func metaSum(stream string, meta []byte) string {
+	checksum := newChecksum(stream)
+	checksum.Write(meta)
+	return hex.EncodeToString(checksum.Sum(nil))
 }
 
 // isBlank reports whether the log is a single node's, lacks no record, and has at most the placeholder that sets its

@@ -79,11 +79,7 @@ func parseRecord(data []byte, checksum hash.Hash64) (r Record, ok bool) {
 			return Record{}, false
 		}
 	}
-	checksum.Reset()
-	for _, part := range [...][]byte{data[4:20], r.Subject, r.Header, r.Message} {
-		checksum.Write(part)
-	}
-	return r, checksum.Sum64() == le.Uint64(data[size-checksumSize:])
+	return r, recordSum(data, r, checksum) == le.Uint64(data[size-checksumSize:])
 }
 
 // cutHeader splits the body of a record. The checksum leaves out the header's length, so its empty line has to confirm it.
@@ -110,10 +106,31 @@ func walkRecords(data []byte, checksum hash.Hash64, visit func(offset int, r Rec
 
 // newPlaceholder returns the record that NATS writes at the last of the sequence numbers that it skips.
 func newPlaceholder(sequence uint64, time int64, checksum hash.Hash64) []byte {
-	data := le.AppendUint32(nil, minRecord)
-	data = le.AppendUint64(data, sequence|erasedBit)
-	data = le.AppendUint64(data, uint64(time))
+	return appendRecord(nil, Record{Sequence: sequence | erasedBit, Time: time}, checksum)
+}
+
+// appendRecord is the reverse of parseRecord.
+func appendRecord(data []byte, r Record, checksum hash.Hash64) []byte {
+	start, length := len(data), uint32(minRecord+len(r.Subject)+len(r.Message))
+	if len(r.Header) > 0 {
+		length = (length + 4 + uint32(len(r.Header))) | headerBit
+	}
+	data = le.AppendUint32(data, length)
+	data = le.AppendUint64(data, r.Sequence)
+	data = le.AppendUint64(data, uint64(r.Time))
+	data = append(le.AppendUint16(data, uint16(len(r.Subject))), r.Subject...)
+	if len(r.Header) > 0 {
+		data = append(le.AppendUint32(data, uint32(len(r.Header))), r.Header...)
+	}
+	data = append(data, r.Message...)
+	return le.AppendUint64(data, recordSum(data[start:], r, checksum))
+}
+
+// recordSum returns the checksum of a record, whose bytes begin with data.
+func recordSum(data []byte, r Record, checksum hash.Hash64) uint64 {
 	checksum.Reset()
-	checksum.Write(data[4:])
-	return checksum.Sum(le.AppendUint16(data, 0))
+	for _, part := range [...][]byte{data[4:20], r.Subject, r.Header, r.Message} {
+		checksum.Write(part)
+	}
+	return checksum.Sum64()
 }

@@ -12,9 +12,9 @@ import (
 	"syscall"
 )
 
-// checkRestoringUser keeps root from restoring another user's store, which could not read the files that root writes.
+// checkDirOwner keeps root from running another user's store, which could not read the files that root writes.
 // If root has unpacked the backup, only the directory still shows that user.
-func checkRestoringUser(dir string) error {
+func checkDirOwner(dir string) error {
 	uid := cmp.Or(ownerOf(filepath.Join(dir, "halley-node")), ownerOf(dir))
 	if os.Geteuid() != 0 || uid == 0 {
 		return nil
@@ -25,7 +25,7 @@ func checkRestoringUser(dir string) error {
 	if err != nil { // runuser needs a name
 		return fmt.Errorf(refusal+"Give all files to the store's user with chown -R, and run this command as that user", dir, id)
 	}
-	return fmt.Errorf(refusal+"Run: chown -R %[2]s %[1]s && runuser -u %[2]s -- comet store-restore %[1]s", dir, owner.Username)
+	return fmt.Errorf(refusal+"Run chown -R %[2]s %[1]s, and then this command after: runuser -u %[2]s --", dir, owner.Username)
 }
 
 // ownerOf returns the user ID of a file's owner, or that of root if it is unknown.

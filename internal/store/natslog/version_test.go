@@ -1,4 +1,4 @@
-package jetstream
+package natslog
 
 import (
 	"bufio"
@@ -31,9 +31,7 @@ func TestOldNATSIsRefused(t *testing.T) {
 		"2.10.29": true, "2.11.0": true, "2.11.7": true, "2.11.7-RC.1": true,
 		"2.11.8": false, "2.11.17": false, "2.12.0": false, "3.0.0": false,
 	} {
-		cfg := DefaultConfig()
-		cfg.Engine = version
-		conn, err := must(New(cfg)).dial(t.Context(), 0)
+		conn, err := Address{Engine: version}.Dial(t.Context(), 0, func(error) {})
 		if err == nil {
 			conn.Close()
 		}

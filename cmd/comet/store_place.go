@@ -1,0 +1,127 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// storePlaces reaches the stores that a command's arguments name, by their URLs or by a directory.
+type storePlaces struct {
+	login      jetstream.Config
+	secret, ca string
+	level      *cli.LogLevel
+	format     *cli.LogFormat
+
+	stops []func() // of the engines that the command runs itself
+}
+
+func declareStorePlaces(s *cli.Settings) *storePlaces {
+	p := &storePlaces{}
+	s.Secret(&p.secret, "oort-secret", "Secret of the cluster. It is needed only with a URL.")
+	declareExternalNATS(s, &p.login, &p.ca)
+	p.level, p.format = s.Log(), s.LogFormat()
+	return p
+}
+
+func isStoreURL(place string) bool { return strings.Contains(place, "://") }
+
+// reach returns the address of a store. If no node runs on a directory, it starts one until close is called. Such a directory
+// must have a store already, unless mayBeNew is set.
+func (p *storePlaces) reach(call cli.Call, place string, mayBeNew bool) (a natslog.Address, err error) {
+	if isStoreURL(place) {
+		a = natslog.Address{URLs: strings.Split(place, ","), Secrets: storeSecrets(p.secret), CredentialsFile: p.login.CredentialsFile}
+		if p.ca != "" {
+			a.TLS, err = tlsfiles.Client(p.ca)
+		}
+		return a, err
+	}
+	if logs := storedLogs(place); len(logs) > 1 || (len(logs) == 1 && logs[0] != natslog.DefaultName) {
+		return a, fmt.Errorf("%s has the logs %q: %s, once for each", place, logs, useStoreURL)
+	}
+	if conn, err := engine.Dir(place).InProcessConn(); err == nil {
+		return natslog.Address{Engine: engine.Dir(place)}, conn.Close()
+	}
+	if err := checkStoppedDir(place, mayBeNew); err != nil {
+		return a, err
+	}
+	e, err := engine.New(engine.Config{Dir: place, Log: p.logger(call)})
+	if err != nil {
+		return a, err
+	}
+	stop, err := startEngine(e)
+	if errors.Is(err, engine.ErrLocked) {
+		return a, fmt.Errorf("%s is in use by a process that offers no socket; stop or upgrade it, or give the store's URL", place)
+	} else if err != nil {
+		return a, err
+	}
+	p.stops = append(p.stops, stop)
+	return natslog.Address{Engine: e}, nil
+}
+
+func (p *storePlaces) logger(call cli.Call) *zap.Logger {
+	log, _ := cli.NewLoggerAt(call.Stderr, *p.level, *p.format)
+	return log
+}
+
+func (p *storePlaces) close() {
+	for _, stop := range p.stops {
+		stop()
+	}
+}
+
+const useStoreURL = "start the store, and give this command the value of --store"
+
+// checkStoppedDir fails unless a command may run a node on a directory.
+func checkStoppedDir(dir string, mayBeNew bool) error {
+	role, err := os.ReadFile(filepath.Join(dir, "halley-node"))
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w; run this command as the store's user, who must own %s and its files (chown -R)", err, dir)
+	case mayBeNew && errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return fmt.Errorf("%s is not the directory of a store, nor a URL like nats://host:4222: %w", dir, err)
+	case strings.HasPrefix(string(role), "node "):
+		return errors.New(dir + " belongs to one of three nodes: " + useStoreURL)
+	}
+	return checkDirOwner(dir)
+}
+
+// storedLogs returns the names of the logs in a node's directory.
+func storedLogs(dir string) (names []string) {
+	streams, _ := os.ReadDir(filepath.Join(dir, "jetstream", "$G", "streams"))
+	for _, stream := range streams {
+		if name, ok := strings.CutPrefix(stream.Name(), natslog.StreamPrefix); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// storeSetting returns the setting with which a comet uses a store, and its value without credentials.
+func storeSetting(place string) (name, value string) {
+	if !isStoreURL(place) {
+		absolute, _ := filepath.Abs(place) // the store has been reached there
+		return "store-dir", absolute
+	}
+	urls := strings.Split(place, ",")
+	for i, raw := range urls {
+		if u, err := url.Parse(raw); err == nil && u.User != nil {
+			u.User = url.User("CREDENTIALS")
+			urls[i] = u.String()
+		}
+	}
+	return "store", strings.Join(urls, ",")
+}

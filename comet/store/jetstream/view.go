@@ -1,0 +1,67 @@
+package jetstream
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// viewLife is how long a view is trusted without asking again. No other log can have taken its place by then.
+const viewLife = natslog.ClosedTime - 500*time.Millisecond
+
+var errViewChanged = errors.New("the store was restarted or restored meanwhile")
+
+// view says which log the stream has, and which positions its sequence numbers stand for. A sequence number from the store
+// is translated only with a view that held both before the request and after the response. So a comet that was frozen
+// during a restore does not give the restored log's records the positions of the former one. A view does not change.
+type view struct {
+	log       string
+	jumpsText string
+	jumps     natslog.Jumps
+	asked     time.Time // when the request for it was sent
+}
+
+func (v *view) equals(other *view) bool { return v.log == other.log && v.jumpsText == other.jumpsText }
+
+// isFresh also asks the wall clock, because the monotonic one may stand still while a machine is suspended.
+func (v *view) isFresh() bool {
+	now := time.Now()
+	return now.Sub(v.asked) < viewLife && now.Round(0).Sub(v.asked) < viewLife
+}
+
+// renewView returns the view of a response, and keeps it unless a later request has been answered already.
+func (s *Store) renewView(cfg js.StreamConfig, asked time.Time) (v *view, err error) {
+	v = &view{log: cfg.Metadata[natslog.LogKey], jumpsText: cfg.Metadata[natslog.JumpsKey], asked: asked}
+	if known := s.view.Load(); known != nil && known.equals(v) {
+		v.jumps = known.jumps
+	} else if v.jumps, err = natslog.ParseJumps(cfg); err != nil {
+		return nil, err
+	}
+	for {
+		known := s.view.Load()
+		if (known != nil && known.asked.After(asked)) || s.view.CompareAndSwap(known, v) {
+			return v, nil
+		}
+	}
+}
+
+// checkView fails unless a view still holds. It rarely has to ask the store, since Run does that every second.
+func (s *Store) checkView(ctx context.Context, conn *nats.Conn, v *view) error {
+	now := s.view.Load()
+	if !now.isFresh() {
+		info, err := s.askLeader(ctx, conn)
+		if err != nil {
+			return err
+		}
+		now = info.view
+	}
+	if !now.equals(v) {
+		return errViewChanged
+	}
+	return nil
+}

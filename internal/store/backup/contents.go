@@ -1,0 +1,138 @@
+package backup
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// header is what a log has besides its records. Its JSON is a stored format.
+type header struct {
+	Made     time.Time         `json:"made"`
+	Log      string            `json:"log"`
+	Metadata map[string]string `json:"metadata"`
+	MaxAge   time.Duration     `json:"max_age"`
+	MaxBytes int64             `json:"max_bytes"`
+	// First and Last are the range of sequence numbers. The first records may have expired before they were copied.
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
+}
+
+// headerOf describes a log as if it were open.
+func headerOf(info *js.StreamInfo) header {
+	cfg, span := opened(info.Config), natslog.SequenceSpan(info)
+	maps.DeleteFunc(cfg.Metadata, func(key, _ string) bool { return !strings.HasPrefix(key, natslog.KeyPrefix) })
+	return header{
+		Made: time.Now().UTC(), Log: strings.TrimPrefix(cfg.Name, natslog.StreamPrefix), Metadata: cfg.Metadata,
+		MaxAge: cfg.MaxAge, MaxBytes: cfg.MaxBytes, First: span.Start + 1, Last: span.End,
+	}
+}
+
+func (h header) jumps() (natslog.Jumps, error) { return natslog.ParseJumps(h.config()) }
+
+func (h header) config() js.StreamConfig {
+	return js.StreamConfig{Name: natslog.StreamPrefix + h.Log, Metadata: h.Metadata}
+}
+
+func (h header) check() error {
+	if h.First == 0 || h.First-1 > h.Last || h.Last > store.MaxPosition {
+		return errors.New("its range of records is impossible")
+	}
+	_, err := h.jumps()
+	return errors.Join(natslog.CheckOpen(h.config()), err)
+}
+
+// record is a message of the stream. Its bytes are valid only during the call that gets it.
+type record struct {
+	sequence                 uint64
+	time                     int64
+	subject, header, message []byte
+}
+
+// contents are a log that can be read, from a file or from a store.
+type contents struct {
+	header
+	// each passes on all records in order. If it succeeds, they were whole.
+	each func(visit func(record) error) error
+}
+
+// tally counts the records of a log.
+type tally struct {
+	records, first, last uint64
+	oldest, newest       time.Time
+}
+
+// count is each with a tally, and reports the progress of a step.
+func (c contents) count(progress Progress, step string, visit func(record) error) (t tally, err error) {
+	total := c.Last + 1 - c.First
+	err = c.each(func(r record) error {
+		if t.records == 0 {
+			t.first, t.oldest = r.sequence, time.Unix(0, r.time)
+		}
+		t.records, t.last, t.newest = t.records+1, r.sequence, time.Unix(0, r.time)
+		if t.records%natslog.BatchRecords == 1 {
+			progress(step, r.sequence-c.First, total)
+		}
+		return visit(r)
+	})
+	return t, err
+}
+
+// Progress is told how far a step has come. A total of 0 means that this is not known.
+type Progress func(step string, done, total uint64)
+
+// Summary says what a backup or a log holds. Its JSON is the output of the commands.
+type Summary struct {
+	// Made is when the copy began.
+	Made time.Time `json:"made"`
+	// Log is the name of the log that was copied.
+	Log      string `json:"log"`
+	Messages uint64 `json:"messages"`
+	// HasHoles says that the store had lost messages by damage before.
+	HasHoles bool `json:"has_holes"`
+	// The times and positions are those of the oldest and the newest message, if there are any.
+	FirstTime     time.Time `json:"first_time,omitzero"`
+	LastTime      time.Time `json:"last_time,omitzero"`
+	FirstPosition uint64    `json:"first_position,omitempty"`
+	LastPosition  uint64    `json:"last_position,omitempty"`
+	// A limit of 0 means that there is none.
+	MaxAgeSeconds float64 `json:"max_age_seconds"`
+	MaxBytes      int64   `json:"max_bytes"`
+	// Channels are the durable channels and patterns.
+	Channels []string `json:"channels"`
+}
+
+func (h header) summary(t tally) Summary {
+	age, err := time.ParseDuration(h.Metadata[natslog.RestoredAgeKey])
+	if err != nil || h.MaxAge > 0 {
+		age = h.MaxAge
+	}
+	var coverage store.Coverage
+	_ = json.Unmarshal([]byte(h.Metadata[natslog.CoverageKey]), &coverage) // comets report a text that they cannot read
+	s := Summary{
+		Made: h.Made, Log: h.Log, Messages: t.records, MaxAgeSeconds: age.Seconds(), MaxBytes: max(0, h.MaxBytes),
+		Channels: slices.AppendSeq([]string{}, maps.Keys(coverage)),
+	}
+	slices.Sort(s.Channels)
+	if t.records > 0 {
+		all, _ := h.jumps() // they were checked when the header was read
+		s.HasHoles = t.records < h.Last+1-t.first
+		s.FirstTime, s.LastTime = t.oldest.UTC(), t.newest.UTC()
+		s.FirstPosition, s.LastPosition = all.PositionOf(t.first), all.PositionOf(t.last)
+	}
+	return s
+}
+
+// summaryOf describes the log of a store.
+func summaryOf(info *js.StreamInfo) Summary {
+	state := info.State
+	return headerOf(info).summary(tally{state.Msgs, state.FirstSeq, state.LastSeq, state.FirstTime, state.LastTime})
+}

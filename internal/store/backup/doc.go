@@ -1,0 +1,30 @@
+// Package backup copies the log of durable channels to a file, back from it, and to another store, while comets use it.
+//
+// # The file, format 1
+//
+//	halley-backup 1\n
+//	a Zstandard stream of
+//	    the header: a length, and JSON
+//	    each record: by how much its sequence number rises, its time in nanoseconds, and a length and the bytes of its
+//	        subject without the log's prefix, of its NATS header, and of its message
+//	    a zero
+//	the SHA-256 of all that comes before
+//
+// Numbers are unsigned varints. The first record rises from the header's field first, less one. The file does not depend on
+// the version of NATS or on the name of the log. A backup reads the records as a comet does, so each is checked, and the
+// backup outlasts a change of the leader.
+//
+// # Closed logs
+//
+// A closed log has a layout that comets refuse, and a subject that no channel has. It can be opened again.
+//
+//	restore   trial load, close the old log, add the guard, delete the old log, load, verify, delete the guard, mark and open
+//	move      close the source as moving; at the target as above, without the trial; note the source as moved; open the target
+//
+// The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. NATS
+// creates a loaded stream only when it is whole, and it is closed until all nodes have it on their disks. So a command that
+// is killed leaves no half log, and never two open ones. The key halley.transfer in the metadata ties a closed copy to the
+// command that made it, which lets a repeated command go on.
+//
+// All work is done on the caller's goroutine.
+package backup

@@ -1,0 +1,175 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+const (
+	// patience is how long a command waits for any progress. Three nodes need up to 12 s to elect a leader.
+	patience = 30 * time.Second
+	// answerTimeout is how long it waits before it repeats a request.
+	answerTimeout = 5 * time.Second
+	retryPause    = 250 * time.Millisecond
+)
+
+// link is a command's connection to a store. It creates no log, and does not count as a comet.
+type link struct {
+	natslog.Layout
+	address  natslog.Address
+	progress Progress
+
+	conn *nats.Conn
+	turn int
+	deny atomic.Pointer[context.CancelCauseFunc] // ends the attempt that is under way
+}
+
+// connect fails if none of the store's nodes lets the command in.
+func connect(ctx context.Context, address natslog.Address, progress Progress) (*link, error) {
+	var invalidAddress invalid.Errors
+	address.Check(&invalidAddress)
+	if err := invalidAddress.Err(); err != nil {
+		return nil, err
+	}
+	l := &link{Layout: natslog.LayoutOf(address.LogName()), address: address, progress: progress}
+	var failures error
+	for range max(1, len(address.URLs)) {
+		err := l.dial(ctx)
+		if err == nil {
+			return l, nil
+		}
+		failures = errors.Join(failures, err)
+	}
+	return nil, failures
+}
+
+func (l *link) dial(ctx context.Context) error {
+	conn, err := l.address.Dial(ctx, l.turn, func(err error) {
+		if deny := l.deny.Load(); deny != nil && errors.Is(err, nats.ErrPermissionViolation) {
+			(*deny)(err)
+		}
+	})
+	l.turn++
+	if err == nil {
+		l.conn = conn
+	}
+	return err
+}
+
+func (l *link) close() { l.conn.Close() }
+
+// attempt runs requests. NATS does not answer one that the user may not make, but reports that apart, which ends the wait.
+func (l *link) attempt(ctx context.Context, timeout time.Duration, requests func(context.Context) error) error {
+	ctx, deny := context.WithCancelCause(ctx)
+	defer deny(nil)
+	l.deny.Store(&deny)
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := requests(limited)
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		return cause
+	}
+	return err
+}
+
+// persist repeats requests through restarts and elections, each time with the next node.
+func (l *link) persist(ctx context.Context, timeout time.Duration, requests func(context.Context) error) error {
+	for began := time.Now(); ; sleep.For(ctx, retryPause) {
+		var err error
+		if l.conn.IsClosed() {
+			err = l.dial(ctx)
+		}
+		if err == nil {
+			err = l.attempt(ctx, timeout, requests)
+		}
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil || !mayPass(err) || time.Since(began) > patience:
+			return err
+		}
+		l.close()
+	}
+}
+
+// Errors of JetStream that pass when its nodes have met, or when it has given up the upload of a command that was killed.
+var passingCodes = []js.ErrorCode{10005, 10008, 10009, 10118, 10130}
+
+// mayPass reports whether a further attempt can succeed.
+func mayPass(err error) bool {
+	if failure, ok := errors.AsType[*js.APIError](err); ok {
+		return slices.Contains(passingCodes, failure.ErrorCode) && !isFull(err)
+	}
+	return !errors.Is(err, nats.ErrPermissionViolation) && !errors.Is(err, natslog.ErrLayout) && !errors.Is(err, errReplaced)
+}
+
+// NATS tells a full disk only in words.
+var fullWords = regexp.MustCompile(`insufficient (storage|resources)|resource limits exceeded|no space left|quota exceeded`)
+
+// isFull reports whether the store has refused something for lack of room.
+func isFull(err error) bool { return err != nil && fullWords.MatchString(err.Error()) }
+
+// call calls an operation of JetStream's API that may be repeated.
+func (l *link) call(ctx context.Context, operation, stream string, body, result any) error {
+	return l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+		return natslog.Call(ctx, l.conn, operation, stream, body, result)
+	})
+}
+
+// askLeader makes one attempt at [link.info].
+func (l *link) askLeader(ctx context.Context) (*js.StreamInfo, error) {
+	var info js.StreamInfo
+	err := natslog.Call(ctx, l.conn, "INFO", l.Stream, nil, &info)
+	if natslog.HasCode(err, js.JSErrCodeStreamNotFound) {
+		return nil, nil
+	}
+	if err == nil && !natslog.IsClosed(info.Config) {
+		err = natslog.CheckOpen(info.Config)
+	}
+	_, badJumps := natslog.ParseJumps(info.Config)
+	return &info, cmp.Or(err, badJumps, natslog.CheckLeader(&info))
+}
+
+// info returns what the leader says about the log, which may be closed. It is nil if there is no log.
+func (l *link) info(ctx context.Context) (info *js.StreamInfo, err error) {
+	err = l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+		info, err = l.askLeader(ctx)
+		return err
+	})
+	return info, err
+}
+
+// existingInfo is info for a log that must be there.
+func (l *link) existingInfo(ctx context.Context) (*js.StreamInfo, error) {
+	info, err := l.info(ctx)
+	if err == nil && info == nil {
+		err = fmt.Errorf("%w %q", natslog.ErrNoLog, l.address.LogName())
+	}
+	return info, err
+}
+
+// checkPermissions fails unless the user may publish to these subjects. JetStream refuses the message that it sends there.
+func (l *link) checkPermissions(subjects ...string) error {
+	for _, subject := range subjects {
+		if err := errors.Join(l.conn.Publish(subject, []byte("?")), l.conn.FlushTimeout(patience)); err != nil {
+			return err
+		}
+		if err := l.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
+			return err
+		}
+	}
+	return nil
+}

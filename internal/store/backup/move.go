@@ -1,0 +1,164 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// Move closes a log for good, and continues it in another store. Its positions and its ID stay, so clients get no gap. The
+// closed log remembers the name of the new store, for error messages.
+func Move(ctx context.Context, from, to natslog.Address, name string, progress Progress) (Summary, error) {
+	source, err := connect(ctx, from, progress)
+	if err != nil {
+		return Summary{}, explain("the old store", err)
+	}
+	defer source.close()
+	target, err := connect(ctx, to, progress)
+	if err != nil {
+		return Summary{}, explain("the new store", err)
+	}
+	defer target.close()
+	m := move{source, target, name}
+	old, err := source.existingInfo(ctx)
+	if err != nil {
+		return Summary{}, explain("the old store", err)
+	}
+	switch stateOf(old) {
+	case natslog.Restoring:
+		return Summary{}, explain("the old store", natslog.ErrRestoring)
+	case natslog.Moved: // an earlier command has come that far
+	default:
+		if old, err = m.transfer(ctx, old); err != nil {
+			return Summary{}, err
+		}
+	}
+	return m.openTarget(ctx, old)
+}
+
+type move struct {
+	source, target *link
+	name           string
+}
+
+// transfer copies the log, and returns the source as moved. If it fails, the source is open again.
+func (m move) transfer(ctx context.Context, old *js.StreamInfo) (*js.StreamInfo, error) {
+	v, err := m.prepareTarget(ctx, old)
+	if err != nil {
+		return nil, explain("the new store", err)
+	}
+	moved, err := m.copyClosed(ctx, v)
+	if err == nil {
+		return moved, nil
+	}
+	if stillClosed := m.reopenSource(context.WithoutCancel(ctx)); stillClosed != nil {
+		return nil, fmt.Errorf("%w; the old store may still be closed, so repeat the move (%v)", err, stillClosed)
+	}
+	return nil, fmt.Errorf("%w; the log has not moved, and the old store is open", err)
+}
+
+func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, error) {
+	accept := func(there *js.StreamInfo) error {
+		switch {
+		case there == nil || isUnusedCopy(there) || stateOf(there) == natslog.Moved:
+			return nil
+		case there.Config.Metadata[natslog.LogKey] == old.Config.Metadata[natslog.LogKey]:
+			return errors.New("it has this log already, so both arguments may name the same store")
+		case there.State.Msgs > 0:
+			return fmt.Errorf("it has %d messages, but must be empty", there.State.Msgs)
+		}
+		return nil
+	}
+	there, err := m.target.info(ctx)
+	if err == nil {
+		err = cmp.Or(accept(there), checkAllNodes(there), m.target.checkMayLoad())
+	}
+	// The comets of an empty log have higher positions than the moved one, and would take that for reverted.
+	if err == nil && there != nil && !natslog.IsClosed(there.Config) {
+		err = m.target.CheckUnused(m.target.conn)
+	}
+	if err != nil {
+		return vacancy{}, fmt.Errorf("%w; nothing was changed", err)
+	}
+	return m.target.vacate(ctx, accept, func() error { return nil })
+}
+
+// copyClosed closes the source, copies it, and notes it as moved.
+func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error) {
+	old, err := m.closeSource(ctx)
+	if err != nil {
+		return nil, explain("closing the old store", err)
+	}
+	loaded, err := m.target.load(ctx, m.source.contents(ctx, old), v)
+	if err != nil {
+		return nil, explain("copying the log", err)
+	}
+	now, err := m.source.existingInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if stateOf(now) != natslog.Moving || now.State.LastSeq != old.State.LastSeq {
+		return nil, errors.New("the old store has changed during the move")
+	}
+	now.Config = closed(now.Config, natslog.Moved)
+	now.Config.Metadata[transferKey], now.Config.Metadata[movedToKey] = loaded.Config.Metadata[transferKey], m.name
+	return now, m.source.update(ctx, now.Config)
+}
+
+// closeSource returns when the source is closed, and no longer changes.
+func (m move) closeSource(ctx context.Context) (*js.StreamInfo, error) {
+	for attempt := 0; ; attempt++ {
+		info, err := m.source.existingInfo(ctx)
+		switch {
+		case err != nil || (attempt > 0 && stateOf(info) == natslog.Moving):
+			return info, err
+		case attempt == maxClosings || (natslog.IsClosed(info.Config) && stateOf(info) != natslog.Moving):
+			return nil, errInterfered
+		}
+		if err := m.source.update(ctx, closed(info.Config, natslog.Moving)); err != nil {
+			return nil, err
+		}
+		sleep.For(ctx, settleTime)
+	}
+}
+
+// reopenSource undoes closeSource. A source that is noted as moved stays so, since only a repeated move can tell where to.
+func (m move) reopenSource(ctx context.Context) error {
+	info, err := m.source.existingInfo(ctx)
+	if err != nil {
+		return err
+	}
+	if stateOf(info) != natslog.Moving {
+		return natslog.CheckOpen(info.Config)
+	}
+	return m.source.update(ctx, opened(info.Config))
+}
+
+// openTarget opens the copy that a source has moved to, unless it is open.
+func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, error) {
+	info, err := m.target.info(ctx)
+	if err != nil {
+		return Summary{}, fmt.Errorf("the new store: %w; repeat the move", err)
+	}
+	has := func(key string) bool { return info != nil && info.Config.Metadata[key] == moved.Config.Metadata[key] }
+	if has(natslog.LogKey) && !natslog.IsClosed(info.Config) && info.State.LastSeq >= moved.State.LastSeq {
+		return summaryOf(info), nil
+	}
+	if !has(transferKey) || !isUnusedCopy(info) {
+		return Summary{}, fmt.Errorf("the old store's log has moved before, to %s", moved.Config.Metadata[movedToKey])
+	}
+	info.Config.MaxAge, info.Config.Duplicates = moved.Config.MaxAge, moved.Config.Duplicates
+	if info.Config.MaxAge > 0 {
+		delete(info.Config.Metadata, natslog.RestoredAgeKey)
+	}
+	if err := m.target.open(ctx, info.Config); err != nil {
+		return Summary{}, fmt.Errorf("opening the new store: %w; repeat the move", err)
+	}
+	return summaryOf(info), nil
+}

@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// Restore puts a backup into a store, and marks the log as restored. Comets may be running. A log with messages goes only if
+// replace is set. If the store has no room to try the file beside that log, the log is first saved beside the file, under the
+// name that is returned.
+func Restore(ctx context.Context, f *File, to natslog.Address, replace bool, progress Progress) (saved string, err error) {
+	l, err := connect(ctx, to, progress)
+	if err != nil {
+		return "", err
+	}
+	defer l.close()
+	hasMessages := func(old *js.StreamInfo) bool { return old != nil && old.State.Msgs > 0 && !isUnusedCopy(old) }
+	accept := func(old *js.StreamInfo) error {
+		if hasMessages(old) && !replace {
+			return fmt.Errorf("the store has %d messages, which only --replace deletes", old.State.Msgs)
+		}
+		return nil
+	}
+	old, err := l.info(ctx)
+	if err == nil {
+		err = cmp.Or(accept(old), checkAllNodes(old), l.checkMayLoad())
+	}
+	if err == nil && hasMessages(old) {
+		err = explain("trying the file beside the store's log", l.tryLoad(ctx, f.contents, old.Config))
+	}
+	mustSave := isFull(err)
+	if err != nil && !mustSave {
+		return "", fmt.Errorf("%w; nothing was changed", err)
+	}
+	v, err := l.vacate(ctx, accept, func() error {
+		if !mustSave {
+			return nil
+		}
+		path := f.file.Name() + time.Now().UTC().Format(".replaced-20060102-150405")
+		if _, err := l.save(ctx, path, accept); err != nil {
+			return fmt.Errorf("the store has no room for both logs, and saving its own has failed: %w", err)
+		}
+		saved = path
+		return nil
+	})
+	if err != nil {
+		return saved, err
+	}
+	if err = l.restore(ctx, f.contents, v); err == nil {
+		return saved, nil
+	}
+	if saved != "" && ctx.Err() == nil && l.putBack(ctx, saved) == nil {
+		return saved, fmt.Errorf("%w; the store has its former messages again, and so has %s", err, saved)
+	} else if saved != "" {
+		err = fmt.Errorf("%w; the store's former messages are in %s", err, saved)
+	}
+	return saved, fmt.Errorf("%w; the store stays closed until a restore succeeds", err)
+}
+
+// checkAllNodes fails if a node is away, which a restore would wait for in vain.
+func checkAllNodes(old *js.StreamInfo) error {
+	if old != nil && natslog.CountMissingNodes(old) > 0 {
+		return errors.New("the store needs all of its nodes for this, and one does not respond")
+	}
+	return nil
+}
+
+func (l *link) restore(ctx context.Context, c contents, v vacancy) error {
+	info, err := l.load(ctx, c, v)
+	if err != nil {
+		return err
+	}
+	return l.markAndOpen(ctx, info, v.issued)
+}
+
+func (l *link) markAndOpen(ctx context.Context, info *js.StreamInfo, issued uint64) error {
+	if err := natslog.MarkRestored(info, issued, time.Now()); err != nil {
+		return err
+	}
+	delete(info.Config.Metadata, natslog.WishesKey) // the comets of that time may be gone
+	return l.open(ctx, info.Config)
+}
+
+// putBack restores the log that was saved, after the file has not fitted.
+func (l *link) putBack(ctx context.Context, path string) error {
+	f, err := Open(ctx, path, l.progress)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	v, err := l.vacate(ctx, func(*js.StreamInfo) error { return nil }, func() error { return nil })
+	if err != nil {
+		return err
+	}
+	return l.restore(ctx, f.contents, v)
+}
+
+// Reopen opens a store that a restore or a move has left closed, and returns the number of its messages. Its log may have gone
+// on elsewhere, so it is marked as restored. If the restore had deleted the log, comets begin an empty one.
+func Reopen(ctx context.Context, address natslog.Address, progress Progress) (messages uint64, err error) {
+	l, err := connect(ctx, address, progress)
+	if err != nil {
+		return 0, err
+	}
+	defer l.close()
+	info, err := l.existingInfo(ctx)
+	if errors.Is(err, natslog.ErrNoLog) && l.call(ctx, "DELETE", l.helperStream(), nil, nil) == nil {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	sleep.For(ctx, natslog.ClosedTime) // the log may only just have been closed
+	return info.State.Msgs, l.markAndOpen(ctx, info, 0)
+}

@@ -1,0 +1,114 @@
+package natslog
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+)
+
+// The keys of a stream's metadata.
+const (
+	KeyPrefix      = "halley."
+	LayoutKey      = KeyPrefix + "layout"
+	LogKey         = KeyPrefix + "log"
+	CoverageKey    = KeyPrefix + "coverage"
+	WishesKey      = KeyPrefix + "wishes"
+	JumpsKey       = KeyPrefix + "jumps"
+	RestoredAgeKey = KeyPrefix + "restored-age"
+)
+
+// The values of [LayoutKey].
+const (
+	// Plain is an open log whose positions are its sequence numbers.
+	Plain = "1"
+	// Jumping is an open log with [Jumps], which a reader of Plain would not see.
+	Jumping = "2"
+
+	// Restoring, Moving and Moved are closed logs, which comets of all releases refuse.
+	Restoring = "restoring"
+	Moving    = "moving"
+	Moved     = "moved"
+)
+
+// ClosedTime is the least time from the closing of a log until another one is opened in its place. What a comet has learnt
+// about a log within less than that time therefore still holds.
+const ClosedTime = 3 * time.Second
+
+// DuplicateWindow is how long a stream remembers keys, in memory.
+const DuplicateWindow = 2 * time.Minute
+
+// ErrLayout means that comets cannot use the stream.
+var ErrLayout = errors.New("the store has an unknown layout")
+
+// ErrNoLog is followed by the name of the log.
+var ErrNoLog = errors.New("the store has no log")
+
+// The errors of closed logs.
+var (
+	ErrRestoring error = ClosedError("the log is closed for a restore; if comet store-restore has ended, run it again")
+	ErrMoving    error = ClosedError("the log is closed for a move to another store; if comet store-move has ended, run it again")
+	ErrMoved     error = ClosedError("the log has moved to another store; restart this comet with that store in --store or --store-dir")
+)
+
+// ClosedError says why a log is closed. Anybody may read it.
+type ClosedError string
+
+func (e ClosedError) Error() string { return string(e) }
+
+// Is lets the error count as [ErrLayout].
+func (ClosedError) Is(target error) bool { return target == ErrLayout }
+
+// Layout has the name of a log's stream, and the prefixes of its subjects.
+type Layout struct{ Stream, Log, Live string }
+
+// StreamPrefix begins the name of each log's stream.
+const StreamPrefix = "halley-"
+
+// LayoutOf returns the layout for the name of a log.
+func LayoutOf(name string) Layout {
+	return Layout{StreamPrefix + name, "halley." + name + ".log.", "halley." + name + ".live."}
+}
+
+// NewStream returns the configuration of a new stream, without its limits.
+func (l Layout) NewStream(first uint64) js.StreamConfig {
+	return js.StreamConfig{
+		Name:        l.Stream,
+		Subjects:    []string{l.Log + ">"},
+		RePublish:   &js.RePublish{Source: l.Log + ">", Destination: l.Live + ">"},
+		Storage:     js.FileStorage,
+		Replicas:    3,
+		FirstSeq:    first,
+		AllowDirect: true,
+		DenyDelete:  true,
+		DenyPurge:   true,
+		Metadata:    map[string]string{LayoutKey: Plain, LogKey: rand.Text(), CoverageKey: "{}"},
+	}
+}
+
+// CheckOpen returns an [ErrLayout] unless comets may use a stream.
+func CheckOpen(cfg js.StreamConfig) error {
+	switch version := cfg.Metadata[LayoutKey]; version {
+	case Plain, Jumping:
+		return nil
+	case Restoring:
+		return ErrRestoring
+	case Moving:
+		return ErrMoving
+	case Moved:
+		return ErrMoved
+	case "":
+		return fmt.Errorf("%w: the stream %s is not Halley's; name another log in the path of the store's URL", ErrLayout, cfg.Name)
+	default:
+		return fmt.Errorf("%w: the stream %s has version %.20q, and this release knows none above %s; run the release that made it",
+			ErrLayout, cfg.Name, version, Jumping)
+	}
+}
+
+// IsClosed reports whether a command has closed a stream.
+func IsClosed(cfg js.StreamConfig) bool {
+	_, isClosed := errors.AsType[ClosedError](CheckOpen(cfg))
+	return isClosed
+}

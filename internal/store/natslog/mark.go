@@ -1,0 +1,140 @@
+package natslog
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+)
+
+const (
+	// maxJumps keeps the list within a third of the metadata that NATS allows.
+	maxJumps = 500
+	// clockStep is about 19 hours, in microseconds. See nextPosition.
+	clockStep = 1 << 36
+	// lastJumpPosition is in the year 2112. The history API keeps a flag above it.
+	lastJumpPosition = 1<<52 - 1<<40
+)
+
+// ErrClock means that the next position would be too high.
+var ErrClock = errors.New("this machine's clock is decades ahead")
+
+// nextPosition returns where a log goes on that has issued positions up to highest, as far as it knows. That is the present
+// microsecond: a log begins at its time of creation and takes fewer than a million records a second, so no copy of it has
+// come as far.
+//
+// If this clock is behind, or an earlier one was ahead, whole steps are added. The result then still moves with the clock, so
+// two starts from one copy do not get the same positions.
+func nextPosition(highest uint64, now time.Time) uint64 {
+	position := uint64(max(0, now.UnixMicro()))
+	if position <= highest {
+		position += ((highest-position)/clockStep + 1) * clockStep
+	}
+	return position
+}
+
+// JumpAtStart changes a stream's configuration so that new records get positions which no copy of the log has issued.
+func JumpAtStart(info *js.StreamInfo, now time.Time) error {
+	all, err := addJump(info, 0, now)
+	if err == nil {
+		setJumps(info, all)
+	}
+	return err
+}
+
+// MarkRestored is JumpAtStart for a log that is known to have lost records. New positions also lie above issued.
+func MarkRestored(info *js.StreamInfo, issued uint64, now time.Time) error {
+	all, err := addJump(info, issued, now)
+	if err == nil {
+		mark(info, all, len(all)-1)
+	}
+	return err
+}
+
+// HasReverted reports whether a log lacks a position that it has issued, and does not say so by a mark.
+func (all Jumps) HasReverted(info *js.StreamInfo, issued uint64) bool {
+	span := all.Span(info)
+	_, err := all.SequenceOf(issued)
+	isJumpedOver := err != nil && issued >= span.Start
+	return issued > span.End || (isJumpedOver && !all.HasMarkAbove(issued))
+}
+
+// MarkReverted marks a log for which [Jumps.HasReverted] holds. If the log has jumped over the issued position, other comets
+// may have used the new positions already. So that jump becomes the mark.
+func MarkReverted(info *js.StreamInfo, issued uint64, now time.Time) error {
+	all, err := ParseJumps(info.Config)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(j Jump) bool { return j.Position > issued })
+	if i < 0 {
+		return MarkRestored(info, issued+PositionMargin, now)
+	}
+	mark(info, all, i)
+	return nil
+}
+
+// PositionMargin is how far new positions stay above the highest that one comet has seen. Other comets may have seen more.
+const PositionMargin = 1_000_000
+
+// mark turns a jump into a mark. The log gets a new ID, and is complete only from there on.
+func mark(info *js.StreamInfo, all Jumps, i int) {
+	metadata, coverage := info.Config.Metadata, store.Coverage{}
+	_ = json.Unmarshal([]byte(metadata[CoverageKey]), &coverage) // comets add what is missing
+	for pattern, since := range coverage {
+		coverage[pattern] = max(since, all[i].Position)
+	}
+	text, _ := json.Marshal(coverage)
+	metadata[LogKey], metadata[CoverageKey] = rand.Text(), string(text)
+	all[i].AtStart = false
+	setJumps(info, all)
+}
+
+func setJumps(info *js.StreamInfo, all Jumps) {
+	text, _ := json.Marshal(all)
+	info.Config.Metadata[LayoutKey], info.Config.Metadata[JumpsKey] = Jumping, string(text)
+}
+
+// addJump returns a stream's jumps with a further one at its end.
+func addJump(info *js.StreamInfo, issued uint64, now time.Time) (Jumps, error) {
+	all, err := ParseJumps(info.Config)
+	if err != nil {
+		return nil, err
+	}
+	span := SequenceSpan(info)
+	if len(all) > 0 {
+		issued = max(issued, all[len(all)-1].Position)
+	}
+	// A power failure can take records from before an earlier jump. The jumps would then be out of order, which no reader accepts.
+	all = slices.DeleteFunc(all, func(j Jump) bool { return j.Sequence > span.End })
+	next := Jump{Sequence: span.End, Position: nextPosition(max(issued, all.PositionAfter(span.End)), now), AtStart: true}
+	if next.Position > lastJumpPosition {
+		return nil, ErrClock
+	}
+	return append(all.pruned(span.Start), next), nil
+}
+
+// pruned drops the jumps whose records have all expired, and makes room for a further one. Whoever holds a position that
+// rests on a dropped jump gets a gap.
+func (all Jumps) pruned(start uint64) Jumps {
+	for len(all) > 1 && all[1].Sequence < start {
+		all = all[1:]
+	}
+	for len(all) >= maxJumps {
+		// An old jump that no record follows goes first. Otherwise the oldest goes, and its records get lower positions.
+		drop := 0
+		for i := range maxJumps / 2 {
+			if all[i].Sequence == all[i+1].Sequence {
+				drop = i
+				break
+			}
+		}
+		all = slices.Delete(all, drop, drop+1)
+	}
+	return all
+}
