@@ -257,12 +257,13 @@ func TestLostServerEndsAConfirmedUpload(t *testing.T) {
 func TestUploadThatItsServerLeavesEndsTheConnection(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		mayClose := make(chan struct{})
+		mayClose, hasClosed := make(chan struct{}), make(chan struct{})
 		a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
 			conn, _ := hijack(w)
 			io.WriteString(conn, "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n")
 			<-mayClose
 			resetConn(conn)
+			close(hasClosed)
 		})
 		b := startWithComets(t, quickConfig(), a)
 		const request = "GET /inside HTTP/1.1\r\nHost: h\r\n\r\n"
@@ -270,6 +271,7 @@ func TestUploadThatItsServerLeavesEndsTheConnection(t *testing.T) {
 		io.WriteString(c, strings.Repeat(request, 2000))
 		c.answer()
 		close(mayClose)
+		<-hasClosed // The balancer learns of that by its next write, so the kernel must not have taken all bytes before.
 		io.WriteString(c, strings.Repeat(request, 50_000))
 		isClosedByPeer(t, c)
 		if n := a.requests(); n != 1 {
