@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -323,5 +324,38 @@ func TestReplayIsRefusedBeforeAHole(t *testing.T) {
 		subscribe(lost - 1)
 		w.equal("refused", strings.HasPrefix(fmt.Sprint(subscribe(lost-1).last(bayeux.MetaSubscribe).Error), "400::"), true)
 		w.equal("all that is kept", subscribe(-2).last("/d/x").Data.Field("payload"), "3")
+	})
+}
+
+// renamedLog gives the log a new ID on demand, as a restore does.
+type renamedLog struct {
+	*memstore.Conn
+	isRenamed *atomic.Bool
+}
+
+func (l renamedLog) Span(ctx context.Context) (store.Span, error) {
+	span, err := l.Conn.Span(ctx)
+	if l.isRenamed.Load() {
+		span.Log = "restored"
+	}
+	return span, err
+}
+
+func TestDurableHistoryWaitsUntilTheCometKnowsOfARestore(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		log := renamedLog{w.log.Conn(), new(atomic.Bool)}
+		a := w.comet(func(c *comet.Config) { c.Store = log })
+		a.publish("/d/x", 2)
+		first := w.log.Records()[0].Position
+		log.isRenamed.Store(true)
+		if page, err := a.History(t.Context(), "/d/x", first, 10); err == nil {
+			t.Errorf("got %+v from a log whose coverage the comet has not read", page)
+		}
+		w.pass(2 * time.Second)
+		page, err := a.History(t.Context(), "/d/x", first, 10)
+		w.must(err)
+		w.equal("records", len(page.Records), 1)
 	})
 }

@@ -17,7 +17,7 @@ func loadCommand() cli.Command {
 	return cli.Command{
 		Name:    "load",
 		Args:    "URL",
-		Brief:   "Load-test a Bayeux server and report deliveries, latencies, losses, memory and CPU time.",
+		Brief:   "Load-test a Bayeux server. The report has deliveries, latencies, losses, memory and CPU time.",
 		MinArgs: 1,
 		MaxArgs: 1,
 		Declare: func(s *cli.Settings) cli.Action {

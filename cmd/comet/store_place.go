@@ -68,7 +68,7 @@ func (p *storePlaces) reach(call cli.Call, place string, mayBeNew bool) (a natsl
 		return a, err
 	}
 	p.stops = append(p.stops, stop)
-	return natslog.Address{Engine: e}, nil
+	return natslog.Address{Engine: e, IsTemporary: true}, nil
 }
 
 func (p *storePlaces) logger(call cli.Call) *zap.Logger {

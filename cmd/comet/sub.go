@@ -23,7 +23,7 @@ func subCommand() cli.Command {
 	return cli.Command{
 		Name:    "sub",
 		Args:    "URL CHANNEL...",
-		Brief:   "Print messages published to channels, one per line as CHANNEL JSON, until Ctrl-C.",
+		Brief:   "Print messages published to channels. Each has one line, as CHANNEL JSON, until Ctrl-C.",
 		MinArgs: 2,
 		MaxArgs: -1,
 		Declare: func(s *cli.Settings) cli.Action {

@@ -29,7 +29,7 @@ func tokenCommand() cli.Command {
 	return cli.Command{
 		Name:       "token",
 		Args:       "USER",
-		Brief:      "Print a short-lived token for a user, signed with the comets' HMAC secret, to try channel rules.",
+		Brief:      "Print a short-lived token for a user, to try channel rules. It is signed with the comets' HMAC secret.",
 		MinArgs:    1,
 		MaxArgs:    1,
 		ConfigFile: true,

@@ -2,7 +2,8 @@
 
 // Package audit holds durable channels to their promise. Real clients use a balancer, three comets, a backend and a store
 // of three nodes, while all of these are killed, frozen and cut off, several at a time. Then e2e/internal/judge compares
-// what each callback got with the log. The store keeps everything, so only a position from before the log causes a gap.
+// what each callback got with the log. The store keeps everything, so only a position from before the log causes a gap,
+// or a restore.
 //
 // A seed fixes the clients and the plan of faults, but not the timing. A slow machine is one more fault.
 //
@@ -38,16 +39,30 @@ func TestMain(m *testing.M) {
 	proc.MainWithSlots(m)
 }
 
-func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second, []string{peer.JavaScript()}) }
+func TestShortAudit(t *testing.T) {
+	audit(t, *firstSeed, []string{peer.JavaScript()}, faultsFor(18*time.Second))
+}
 
-func audit(t *testing.T, seed uint64, length time.Duration, cometds []string) {
+// story is what happens to a site under traffic.
+type story struct {
+	storeNodes int // at the start
+	play       func(*site, *ledger, []device, *rand.Rand) (faults int)
+}
+
+func faultsFor(length time.Duration) story {
+	return story{3, func(s *site, l *ledger, devices []device, random *rand.Rand) int {
+		return newPlan(s, l, devices, random, length, true).play()
+	}}
+}
+
+func audit(t *testing.T, seed uint64, cometds []string, events story) {
 	needClients(t)
 	withBrowser := seed%4 == 1 // a browser is costly
 	if withBrowser {
 		proc.KeepsInterfaces(t)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	s, l := newSite(t), newLedger(t, seed)
+	s, l := newSite(t, events.storeNodes), newLedger(t, seed)
 	devices := newDevices(s, l, random, cometds, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {
@@ -57,8 +72,7 @@ func audit(t *testing.T, seed uint64, length time.Duration, cometds []string) {
 	proc.Until(t, *patience, "all clients have subscribed", l.checkSubscribed) // so they are owed the whole log
 
 	stop := startPublishers(t, l, publishers)
-	p := newPlan(s, l, devices, random, length)
-	p.play()
+	faults := events.play(s, l, devices, random)
 	stop()
 
 	// Clients have to catch up without a new message to prompt them, and then to hear new ones.
@@ -75,12 +89,12 @@ func audit(t *testing.T, seed uint64, length time.Duration, cometds []string) {
 	for _, f := range findings {
 		t.Error(f)
 	}
-	events := 0
+	calls := 0
 	for _, c := range run.Callbacks {
-		events += len(c.Events)
+		calls += len(c.Events)
 	}
 	t.Logf("seed %d: %d faults, %d sessions, %d messages in the log, %d calls of %d callbacks",
-		seed, p.faults, l.sessions.Load(), len(run.Log), events, len(run.Callbacks))
+		seed, faults, l.sessions.Load(), len(run.Log), calls, len(run.Callbacks))
 }
 
 // awaitVerdict returns when there are no findings, or they have stopped getting fewer. Until then, what is missing may be

@@ -51,7 +51,7 @@ const outlastSession = holdTime + max(maxInterval, maxNetworkDelay) + 3*time.Sec
 
 // newPlan gives each part a series of faults of its own, so they meet in any combination. The pauses are such that
 // messages flow most of the time.
-func newPlan(s *site, l *ledger, devices []device, random *rand.Rand, length time.Duration) *plan {
+func newPlan(s *site, l *ledger, devices []device, random *rand.Rand, length time.Duration, withActions bool) *plan {
 	p := &plan{ledger: l, random: random, length: length}
 	for _, n := range s.nodes {
 		p.addSeries(40*time.Second, 6*time.Second, serverFaults(n))
@@ -67,7 +67,9 @@ func newPlan(s *site, l *ledger, devices []device, random *rand.Rand, length tim
 		p.addSeries(24*time.Second, outlastSession, processFaults(d))
 		for _, a := range d.applications() {
 			p.addSeries(16*time.Second, outlastSession, networkFaults(a))
-			p.addActions(d, a)
+			if withActions {
+				p.addActions(d, a)
+			}
 		}
 	}
 	slices.SortStableFunc(p.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
@@ -102,14 +104,15 @@ func (p *plan) addActions(d device, a *application) {
 	}})
 }
 
-// play returns when all faults are over.
-func (p *plan) play() {
+// play returns the number of faults when all are over.
+func (p *plan) play() int {
 	began := time.Now()
 	for _, s := range p.steps {
 		time.Sleep(time.Until(began.Add(s.at))) // the faults' own time
 		p.ledger.trace.Println("PLAN", s.name)
 		s.do()
 	}
+	return p.faults
 }
 
 func processFaults(v victim) []fault {

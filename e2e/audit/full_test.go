@@ -17,7 +17,7 @@ func TestTwentySeeds(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+20; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			audit(t, seed, 45*time.Second, everyVersion)
+			audit(t, seed, everyVersion, faultsFor(45*time.Second))
 		})
 	}
 }

@@ -27,6 +27,7 @@ type ledger struct {
 	publishes map[string]judge.Publish
 	positions []uint64 // that were confirmed
 	callbacks map[string]judge.Callback
+	restore   *judge.Restore
 	waiting   map[[2]string]bool // callbacks and their subscriptions that no comet has confirmed yet
 }
 
@@ -60,10 +61,23 @@ func (l *ledger) confirmPublish(id string, position uint64) {
 	l.trace.Println("confirmed", id, position)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.publishes[id] = judge.Publish{Began: l.publishes[id].Began, Confirmed: true, Position: position}
+	l.publishes[id] = judge.Publish{Began: l.publishes[id].Began, Confirmed: true, Position: position, ConfirmedAt: time.Now()}
 	if position > 0 {
 		l.positions = append(l.positions, position)
 	}
+}
+
+func (l *ledger) noteRestore(r judge.Restore) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.restore = &r
+}
+
+// highestPosition returns the highest position that was confirmed, or 0.
+func (l *ledger) highestPosition() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Max(append(slices.Clone(l.positions), 0))
 }
 
 // pastPosition returns a position in the middle of the log, or 0 if none is known.
@@ -114,7 +128,7 @@ func (l *ledger) addEvent(callback string, e judge.Event) {
 func (l *ledger) snapshot() judge.Run {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	run := judge.Run{Publishes: maps.Clone(l.publishes)}
+	run := judge.Run{Publishes: maps.Clone(l.publishes), Restore: l.restore}
 	for _, name := range slices.Sorted(maps.Keys(l.callbacks)) {
 		run.Callbacks = append(run.Callbacks, l.callbacks[name])
 	}

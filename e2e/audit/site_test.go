@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -52,6 +53,7 @@ type server struct {
 	name, addr string
 	launch     func() *proc.Process
 	process    *proc.Process
+	storeFlags []string     // of a comet
 	front      []*cut.Proxy // from those whom it serves
 	back       []*cut.Proxy // to and from the nodes of the store; of the balancer, to the comets
 }
@@ -62,11 +64,11 @@ func (s *server) kill()          { s.process.Kill() }
 func (s *server) freeze()        { s.process.Signal(syscall.SIGSTOP) }
 func (s *server) thaw()          { s.process.Signal(syscall.SIGCONT) }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T, storeNodes int) *site {
 	s := &site{Cloud: cloud.New(t), t: t}
 	s.APIToken = strings.Repeat("t", 40)
 	s.BackendSecret = "whsec_" + base64.StdEncoding.EncodeToString([]byte(s.Secret))
-	s.startStore()
+	s.startStore(storeNodes)
 	s.startComets()
 	s.startBalancer()
 	for _, m := range s.comets {
@@ -85,10 +87,12 @@ func (s *site) link(from, to *server) string {
 	return p.Addr()
 }
 
-func (s *site) startStore() {
+// startStore starts a new store of one node or three.
+func (s *site) startStore(size int) {
 	ports := map[*server]string{}
-	for i := range 3 {
-		n := &server{name: fmt.Sprint("store", i+1), addr: testenv.Addr(s.t)}
+	s.nodes = nil
+	for i := range size {
+		n := &server{name: fmt.Sprint("store", i+1, "of", size), addr: testenv.Addr(s.t)}
 		s.nodes, ports[n] = append(s.nodes, n), testenv.Port(s.t)
 	}
 	for _, n := range s.nodes {
@@ -100,6 +104,9 @@ func (s *site) startStore() {
 				n.back, other.back = append(n.back, p), append(other.back, p)
 				list = append(list, other.name+"="+p.Addr())
 			}
+		}
+		if size == 1 {
+			list = nil
 		}
 		spec := proc.Spec{Name: n.name, Path: proc.Program(s.t, "comet"), Env: s.Env(), Args: []string{
 			"store", "--listen", n.addr, "--store-dir", s.t.TempDir(), "--name", n.name, "--store-nodes", strings.Join(list, ","),
@@ -131,12 +138,13 @@ func (s *site) startComets() {
 	for i := range gossip {
 		m := &server{name: fmt.Sprint("comet", i+1), addr: testenv.Addr(s.t)}
 		m.front = []*cut.Proxy{cut.New(s.t, m.addr)}
-		flags := append(s.storeFlags(m), "--listen", m.addr, "--url", "http://"+m.front[0].Addr()+cloud.Path,
+		m.storeFlags = s.storeFlags(m)
+		flags := []string{"--listen", m.addr, "--url", "http://" + m.front[0].Addr() + cloud.Path,
 			"--gossip", gossip[i], "--join", strings.Join(gossip, ","), "--origins", "*",
 			"--timeout", holdTime.String(), "--max-interval", maxInterval.String(),
 			"--rules-file", rulesFile, "--backend-url", backend.URL,
-			"--ws-enable-extension-permessage-deflate=false") // some faults wait for a certain reply
-		m.launch = func() *proc.Process { return s.StartingComet(m.name, flags...).Process }
+			"--ws-enable-extension-permessage-deflate=false"} // some faults wait for a certain reply
+		m.launch = func() *proc.Process { return s.StartingComet(m.name, slices.Concat(m.storeFlags, flags)...).Process }
 		m.start()
 		s.comets = append(s.comets, m)
 	}

@@ -5,6 +5,7 @@ package deploy
 import (
 	"flag"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ func TestRealPods(t *testing.T) {
 	t.Run("comets and balancers at once", func(t *testing.T) { upgradeLosesNothing(onRealPods(t, node)) })
 	t.Run("upgrade from the last release", func(t *testing.T) { upgradeKeepsMessages(onRealPods(t, node)) })
 	t.Run("a long stop delay", func(t *testing.T) { stopDelayServesANodePort(onRealPods(t, node)) })
+	t.Run("a nightly backup", func(t *testing.T) { backUpAndRestore(onRealPods(t, node)) })
 	t.Run("the balancer alone", func(t *testing.T) { frontOtherServers(onRealPods(t, node)) })
 }
 
@@ -116,6 +118,28 @@ func upgradeKeepsMessages(r *release) {
 	history := r.must(r.runAt("curl", "-fsS", "-H", "Authorization: Bearer "+keys["HALLEY_API_TOKEN"],
 		strings.TrimSuffix(r.url(), "/cometd")+"/halley/v1/history?channel=/orders"))
 	r.wantText(history, "before the upgrade")
+}
+
+// backUpAndRestore runs the manual's job once, and then the same pod with store-restore.
+func backUpAndRestore(r *release) {
+	r.install(chart, strings.Replace(durableValues, "replicas: 3", "replicas: 1", 1))
+	r.apply(`{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: halley-backups},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`)
+	job := strings.Replace(blockOf(r.T, "kubernetes.md", "kind: CronJob"), "registry.example/halley:1", podImage, 1)
+	for n, step := range [][2]string{{"saved", "store-backup"}, {"lost", "store-restore, --replace"}} {
+		r.comet("pub", "--api", r.url(), "/orders", strconv.Quote(step[0]))
+		r.apply(strings.Replace(job, "store-backup", step[1], 1))
+		r.kubectl("create", "job", fmt.Sprint("now-", n), "--from=cronjob/halley-backup")
+		r.kubectl("wait", "--for=condition=complete", fmt.Sprint("job/now-", n), "--timeout=2m")
+	}
+	proc.Until(r.T, proc.Patience, "the restored history", func() error {
+		history, err := r.runAt("curl", "-fsS", "-H", "Authorization: Bearer "+r.keys()["HALLEY_API_TOKEN"],
+			strings.TrimSuffix(r.url(), "/cometd")+"/halley/v1/history?channel=/orders")
+		if err == nil && (!strings.Contains(history, "saved") || strings.Contains(history, "lost")) {
+			err = fmt.Errorf("it is %s", history)
+		}
+		return err
+	})
 }
 
 // otherServers are linked with each other, but do not gossip with the balancers, which find them only by DNS. They take

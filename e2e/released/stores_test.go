@@ -92,6 +92,7 @@ func recordStore(t *testing.T, p programs, write storeWriter, fixture string) {
 	t.Helper()
 	dir := t.TempDir()
 	messages := write(t, p, dir)
+	must(t, os.RemoveAll(filepath.Join(dir, "halley-socket"))) // a comet that was killed leaves it, and git cannot hold a socket
 	must(t, os.CopyFS(filepath.Join(fixture, storeDir), os.DirFS(dir)))
 	writeJSON(t, filepath.Join(fixture, messagesFile), messages)
 }

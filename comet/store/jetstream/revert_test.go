@@ -75,3 +75,43 @@ func TestLogThatRevertsUnderACometIsMarked(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartCausesNoGap(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var node movableNode
+	node.restartOn(t, dir)
+	cfg := DefaultConfig()
+	cfg.Engine = &node
+	s := open(t, cfg)
+	empty := storetest.Span(t, s)
+	f := storetest.Follow(t, s, empty.End, nil)
+	var want []store.Record
+	for _, data := range []string{"", "first", "", "", "second"} {
+		node.restartOn(t, dir)
+		if span := storetest.Span(t, s); span.Log != empty.Log || span.Start != empty.Start || span.End <= empty.End {
+			t.Errorf("got the span %+v after %+v, want only a higher end", span, empty)
+		}
+		if data != "" {
+			want = append(want, storetest.Append(t, s, "/a", data))
+		}
+	}
+	storetest.Same(t, "Follow", f.Wait(t, 2), want)
+	storetest.Same(t, "Read", storetest.ReadAll(t, s, empty.End, "/a"), want)
+}
+
+func TestCopiedDirectoryIssuesNoPositionTwice(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var kept, lost store.Record
+	withStore(t, dir, false, func(s *Store) { kept = storetest.Append(t, s, "/a", "kept") })
+	copied := copyDir(t, dir)
+	withStore(t, dir, false, func(s *Store) { lost = storetest.Append(t, s, "/a", "lost") })
+	withStore(t, copied, false, func(s *Store) {
+		added := storetest.Append(t, s, "/a", "added")
+		if _, err := s.Read(t.Context(), store.Query{After: lost.Position, Channel: "/a"}); !errors.Is(err, store.ErrExpired) {
+			t.Errorf("a read after the lost position %d gives %v, although %d was added", lost.Position, err, added.Position)
+		}
+		storetest.Same(t, "after the copy's end", storetest.ReadAll(t, s, kept.Position, "/a"), []store.Record{added})
+	})
+}

@@ -19,9 +19,17 @@ type Record struct {
 
 // Publish is what a publisher knows of a message.
 type Publish struct {
-	Began     time.Time
-	Confirmed bool
-	Position  uint64 // 0 if the confirmation had none
+	Began       time.Time
+	Confirmed   bool
+	Position    uint64 // 0 if the confirmation had none
+	ConfirmedAt time.Time
+}
+
+// Restore is the restore of a backup. It may undo what was not confirmed when the backup began, and owes each subscription a gap.
+type Restore struct {
+	BackupBegan, Began, Ended time.Time
+	// LastPosition is that of the backup's last record, and NextPosition is a lower bound for those after the restore.
+	LastPosition, NextPosition uint64
 }
 
 // Subscription is owed the messages of a channel or pattern after a position.
@@ -81,6 +89,7 @@ type Run struct {
 	Log       []Record           // in its order
 	Publishes map[string]Publish // by id
 	Callbacks []Callback
+	Restore   *Restore // nil if there was none
 }
 
 // Check returns nothing if the promise was kept.
@@ -108,6 +117,19 @@ func (c *checker) report(where string, kind Kind, what string) {
 	c.findings[i].Cases = append(c.findings[i].Cases, what)
 }
 
+// mayBeUndone reports whether the restore may have removed a message. If its publisher has repeated it, it is there anew.
+func (c *checker) mayBeUndone(id string) bool {
+	p, published := c.Publishes[id]
+	if c.Restore == nil || !published || p.Began.After(c.Restore.Ended) {
+		return false
+	}
+	r, isKept := c.kept[id]
+	isInBackup := isKept && r.Position <= c.Restore.LastPosition
+	belongsInBackup := p.Confirmed && p.ConfirmedAt.Before(c.Restore.BackupBegan)
+	hasLaterPosition := p.Position >= c.Restore.NextPosition
+	return !isInBackup && !belongsInBackup && !hasLaterPosition
+}
+
 func (c *checker) checkLog() {
 	const where = "the log"
 	for _, r := range c.Log {
@@ -119,12 +141,12 @@ func (c *checker) checkLog() {
 		switch p, published := c.Publishes[r.ID]; {
 		case !published:
 			c.report(where, Unpublished, r.ID)
-		case p.Position != 0 && p.Position != r.Position:
+		case p.Position != 0 && p.Position != r.Position && !c.mayBeUndone(r.ID):
 			c.report(where, Moved, r.ID)
 		}
 	}
 	for id, p := range c.Publishes {
-		if _, kept := c.kept[id]; p.Confirmed && !kept {
+		if _, kept := c.kept[id]; p.Confirmed && !kept && !c.mayBeUndone(id) {
 			c.report(where, Lost, id)
 		}
 	}
@@ -145,6 +167,7 @@ func (c *checker) checkMessages(callback Callback) {
 			continue
 		}
 		switch r := c.kept[e.ID]; {
+		case c.mayBeUndone(e.ID):
 		case r.Channel != e.Channel || !callback.isOwed(r):
 			c.report(callback.Name, NotOwed, e.ID)
 		case got[e.ID]:
@@ -168,13 +191,21 @@ func (c *checker) checkGaps(callback Callback) {
 	for _, s := range callback.Subscriptions {
 		due[s.Name] = s.Gap
 	}
+	toldOfRestore := map[string]bool{}
 	for _, e := range callback.Events {
-		switch e.Gap {
-		case "":
-		case due[e.Channel]:
+		switch {
+		case e.Gap == "":
+		case e.Gap == due[e.Channel]:
 			delete(due, e.Channel)
+		case c.Restore != nil && e.At.After(c.Restore.Began):
+			toldOfRestore[e.Channel] = true
 		default:
 			c.report(callback.Name, NeedlessGap, e.Gap)
+		}
+	}
+	for _, s := range callback.Subscriptions {
+		if c.Restore != nil && s.Gap == "" && !toldOfRestore[s.Name] {
+			c.report(callback.Name, UntoldGap, "the restore, on "+s.Name)
 		}
 	}
 	for _, reason := range due {

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +13,7 @@ func newRun() Run {
 	r := Run{Publishes: map[string]Publish{}}
 	for i, id := range strings.Fields("a1 b2 a3 b4 a5") {
 		r.Log = append(r.Log, Record{uint64(i + 1), "/" + id[:1], id})
-		r.Publishes[id] = Publish{time.Unix(int64(i+1), 0), true, uint64(i + 1)}
+		r.Publishes[id] = Publish{time.Unix(int64(i+1), 0), true, uint64(i + 1), time.Unix(int64(i+1), 1)}
 	}
 	return r
 }
@@ -81,6 +82,29 @@ func TestLog(t *testing.T) {
 		"kept at another position than confirmed [a5]": func(r *Run) { r.Log[4].Position++ },
 	} {
 		r := newRun()
+		change(&r)
+		expect(t, r, want)
+	}
+}
+
+// The backup has a1 and b2, and the restore has undone a3.
+func TestRestore(t *testing.T) {
+	gap := func(second int64) Event { return Event{At: time.Unix(second, 0), Channel: "/a", Gap: "expired"} }
+	for want, change := range map[string]func(*Run){
+		"": func(*Run) {},
+
+		"confirmed, but not kept [b2]":      func(r *Run) { r.Log = slices.Delete(r.Log, 1, 2) },
+		"confirmed, but not kept [b4]":      func(r *Run) { r.Log = slices.Delete(r.Log, 2, 3) },
+		"gap not told [the restore, on /a]": func(r *Run) { r.Callbacks[0].Events = slices.Delete(r.Callbacks[0].Events, 2, 3) },
+		"gap without a cause [expired]":     func(r *Run) { r.Callbacks[0].Events = append(r.Callbacks[0].Events, gap(2)) },
+	} {
+		r := newRun()
+		r.Log = slices.Delete(r.Log, 2, 3)
+		r.Restore = &Restore{BackupBegan: time.Unix(3, 0), Began: time.Unix(3, 5), Ended: time.Unix(4, 5), LastPosition: 2, NextPosition: 4}
+		r.Callbacks = []Callback{{
+			Subscriptions: []Subscription{{Name: "/a"}},
+			Events:        []Event{{Channel: "/a", ID: "a1"}, {Channel: "/a", ID: "a3"}, gap(4), {Channel: "/a", ID: "a5"}},
+		}}
 		change(&r)
 		expect(t, r, want)
 	}

@@ -85,9 +85,13 @@ func (l *link) addGuard(ctx context.Context, wanted int) (replicas int, err erro
 		Name: l.helperStream(), Subjects: []string{l.Log + "%guard"}, Replicas: cmp.Or(wanted, l.NewStream(0).Replicas), MaxBytes: 1024,
 	}
 	var existing js.StreamInfo
-	if err := l.call(ctx, "INFO", cfg.Name, nil, &existing); err == nil && slices.Equal(existing.Config.Subjects, cfg.Subjects) {
-		return existing.Config.Replicas, nil // a command that was killed has left it
-	} else if err := l.delete(ctx, cfg.Name); err != nil {
+	if err := l.call(ctx, "INFO", cfg.Name, nil, &existing); err != nil && !natslog.HasCode(err, js.JSErrCodeStreamNotFound) {
+		return 0, err
+	}
+	if slices.Equal(existing.Config.Subjects, cfg.Subjects) { // a command that was killed has left it
+		return existing.Config.Replicas, nil
+	}
+	if err := l.delete(ctx, cfg.Name); err != nil { // or a trial load
 		return 0, err
 	}
 	if err = l.call(ctx, "CREATE", cfg.Name, cfg, nil); natslog.HasCode(err, natslog.CodeNotClustered) {

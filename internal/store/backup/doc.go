@@ -11,8 +11,8 @@
 //	the SHA-256 of all that comes before
 //
 // Numbers are unsigned varints. The first record rises from the header's field first, less one. The file does not depend on
-// the version of NATS or on the name of the log. A backup reads the records as a comet does, so each is checked, and the
-// backup outlasts a change of the leader.
+// the version of NATS or on the name of the log. A backup asks the leader for one part after another, so it
+// outlasts a change of the leader. Halley's nodes check each record as they read it.
 //
 // # Closed logs
 //

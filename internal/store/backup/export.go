@@ -1,14 +1,18 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/store/natslog"
@@ -26,8 +30,7 @@ var (
 func (l *link) contents(ctx context.Context, info *js.StreamInfo) contents {
 	h := headerOf(info)
 	return contents{h, func(visit func(record) error) error {
-		hasBegun, lost := false, uint64(0)
-		var r record
+		prefix, hasBegun, lost := []byte(l.Log), false, uint64(0)
 		for at := h.First - 1; at < h.Last; {
 			p, err := l.readPart(ctx, h, at)
 			if err != nil {
@@ -40,15 +43,13 @@ func (l *link) contents(ctx context.Context, info *js.StreamInfo) contents {
 				return fmt.Errorf("the store has lost messages while they were copied, as by a damaged file (record %d); see its log", p.after)
 			}
 			at = p.after
-			for _, m := range p.messages {
-				if m.Sequence != at+1 || at == h.Last {
-					break
-				}
-				r = l.recordOf(m, r)
-				if err := visit(r); err != nil {
-					return err
-				}
-				at, hasBegun = m.Sequence, true
+			packed := fieldReader{in: bytes.NewReader(append(p.packed, 0))}
+			err = packed.records(at, h.Last, func(r record) error {
+				at, hasBegun, r.subject = r.sequence, true, bytes.TrimPrefix(r.subject, prefix)
+				return visit(r)
+			})
+			if err != nil {
+				return err
 			}
 		}
 		// A restore or a copied directory can give the same sequence numbers to other records.
@@ -62,7 +63,7 @@ func (l *link) contents(ctx context.Context, info *js.StreamInfo) contents {
 // part is the next part of a log. The records up to after are missing, of which those up to expired are gone on purpose.
 type part struct {
 	expired, after uint64
-	messages       []natslog.Message
+	packed         []byte // the next records, without a hole
 }
 
 // readPart returns records or a hole after a sequence number.
@@ -73,7 +74,7 @@ func (l *link) readPart(ctx context.Context, h header, at uint64) (p part, err e
 			return err
 		}
 		p = part{after: at}
-		if p.after, p.messages, err = l.fetch(ctx, info, at, h.Last); err != nil || p.after == at {
+		if p.after, p.packed, err = l.fetch(ctx, info, at, h.Last); err != nil || p.after == at {
 			return err
 		}
 		if info, err = l.askAbout(ctx, h); err == nil {
@@ -101,48 +102,72 @@ func (l *link) askAbout(ctx context.Context, h header) (*js.StreamInfo, error) {
 	return info, nil
 }
 
+// copyBytes is small, since a part holds up the appends that share its way between the nodes.
+const copyBytes = 512 << 10
+
 // fetch returns the end of the hole after a sequence number, which is that number if there is none, and some records after it.
-func (l *link) fetch(ctx context.Context, info *js.StreamInfo, at, upTo uint64) (after uint64, messages []natslog.Message, err error) {
-	get := natslog.Get{From: at + 1, Batch: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
-	if leader := natslog.LeaderName(l.conn, info); natslog.IsOwnNode(leader) {
-		b, err := natslog.Fetch(ctx, l.conn, readwire.Subject(leader), readwire.Request{
-			Stream: l.Stream, Filter: l.Log + ">", After: at, UpTo: upTo, MaxRecords: get.Batch, MaxBytes: get.MaxBytes,
-		}, answerTimeout)
-		switch {
-		case err != nil || len(b.Messages) > 0:
-			return at, b.Messages, err
-		case b.Status == readwire.StatusLost:
-			return b.Through, nil, nil
-		case b.Status != readwire.StatusTooLarge:
-			return at, nil, errLagging
-		}
+func (l *link) fetch(ctx context.Context, info *js.StreamInfo, at, upTo uint64) (after uint64, packed []byte, err error) {
+	leader := natslog.LeaderName(l.conn, info)
+	if !natslog.IsOwnNode(leader) {
+		return l.fetchDirect(ctx, at, upTo)
 	}
-	b, err := natslog.Fetch(ctx, l.conn, l.DirectGetSubject(), get, answerTimeout)
-	if err != nil || (len(b.Messages) > 0 && b.Messages[0].Sequence == at+1) {
-		return at, b.Messages, err
+	request, _ := json.Marshal(readwire.Request{Stream: l.Stream, Filter: l.Log + ">", After: at, UpTo: upTo, MaxBytes: copyBytes})
+	answer, err := l.conn.RequestWithContext(ctx, readwire.CopySubject(leader), request)
+	if errors.Is(err, nats.ErrNoResponders) {
+		return l.fetchDirect(ctx, at, upTo)
+	} else if err != nil {
+		return at, nil, err
 	}
-	// Only the leader is believed about a hole.
-	next, err := l.FindRecord(ctx, l.conn, natslog.Get{From: at + 1, Filter: ">"})
-	switch {
-	case err != nil || next == at+1:
-		return at, nil, cmp.Or(err, errLagging)
-	case next == 0:
-		return upTo, nil, nil
+	through, _ := strconv.ParseUint(answer.Header.Get(readwire.ThroughHeader), 10, 64)
+	switch status := answer.Header.Get("Status"); {
+	case status == readwire.StatusTooLarge:
+		return l.fetchDirect(ctx, at, upTo)
+	case status == readwire.StatusFailed:
+		return at, nil, fmt.Errorf("reading the log: %.200s", answer.Header.Get("Description"))
+	case through <= at:
+		return at, nil, errLagging
+	case status == readwire.StatusLost:
+		return through, nil, nil
 	}
-	// In a full log, the oldest record may be gone at each request, so those that have come are used.
-	return next - 1, slices.DeleteFunc(b.Messages, func(m natslog.Message) bool { return m.Sequence < next }), nil
+	return at, answer.Data, nil
 }
 
-// recordOf leaves out the headers that NATS has added. It reuses the buffers of another record.
-func (l *link) recordOf(m natslog.Message, reuse record) record {
-	header := append(reuse.header[:0], "NATS/1.0\r\n"...)
-	for _, key := range slices.Sorted(maps.Keys(m.Header)) {
+// fetchDirect is fetch with NATS's own reads, which any replica answers.
+func (l *link) fetchDirect(ctx context.Context, at, upTo uint64) (after uint64, packed []byte, err error) {
+	get := natslog.Get{From: at + 1, Batch: natslog.BatchRecords, MaxBytes: copyBytes}
+	b, err := natslog.Fetch(ctx, l.conn, l.DirectGetSubject(), get, answerTimeout)
+	if err != nil {
+		return at, nil, err
+	}
+	if len(b.Messages) == 0 || b.Messages[0].Sequence != at+1 {
+		// Only the leader is believed about a hole.
+		switch next, err := l.FindRecord(ctx, l.conn, natslog.Get{From: at + 1, Filter: ">"}); {
+		case err != nil || next == at+1:
+			return at, nil, cmp.Or(err, errLagging)
+		case next == 0:
+			return upTo, nil, nil
+		default: // In a full log, the oldest record may be gone at each request, so those that have come are used.
+			at = next - 1
+		}
+	}
+	last := at
+	for _, m := range b.Messages {
+		if m.Sequence == last+1 && last < upTo {
+			packed, last = readwire.AppendRecord(packed, 1, m.Time.UnixNano(), []byte(m.Subject), storedHeader(m.Header), m.Data), m.Sequence
+		}
+	}
+	return at, packed, nil
+}
+
+// storedHeader returns a header without the fields that NATS has added to it for a direct get.
+func storedHeader(fields nats.Header) []byte {
+	header := []byte("NATS/1.0\r\n")
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		if key == js.MsgIDHeader || !strings.HasPrefix(key, "Nats-") {
-			for _, value := range m.Header[key] {
+			for _, value := range fields[key] {
 				header = fmt.Appendf(header, "%s: %s\r\n", key, value)
 			}
 		}
 	}
-	subject := append(reuse.subject[:0], strings.TrimPrefix(m.Subject, l.Log)...)
-	return record{m.Sequence, m.Time.UnixNano(), subject, append(header, "\r\n"...), m.Data}
+	return append(header, "\r\n"...)
 }

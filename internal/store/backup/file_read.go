@@ -118,9 +118,12 @@ func decode(file io.ReaderAt, size int64) (c contents, err error) {
 	return c, err
 }
 
-// fieldReader reads the unpacked part of a file. After an error, it returns zeros.
+// fieldReader reads the unpacked part of a file, or what a node has packed. After an error, it returns zeros.
 type fieldReader struct {
-	in  *bufio.Reader
+	in interface {
+		io.Reader
+		io.ByteReader
+	}
 	err error
 }
 

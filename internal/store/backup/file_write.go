@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 const (
@@ -66,10 +68,9 @@ func encode(w io.Writer, c contents, progress Progress) error {
 	if err != nil {
 		return err
 	}
-	data, previous := appendField(nil, text), c.First-1
+	data, previous := append(binary.AppendUvarint(nil, uint64(len(text))), text...), c.First-1
 	_, err = c.count(progress, "copying", func(r record) error {
-		data = binary.AppendUvarint(binary.AppendUvarint(data, r.sequence-previous), uint64(r.time))
-		data = appendField(appendField(appendField(data, r.subject), r.header), r.message)
+		data = readwire.AppendRecord(data, r.sequence-previous, r.time, r.subject, r.header, r.message)
 		_, err := out.Write(data)
 		data, previous = data[:0], r.sequence
 		return err
@@ -83,8 +84,4 @@ func encode(w io.Writer, c contents, progress Progress) error {
 	}
 	_, err = w.Write(sum.Sum(nil))
 	return err
-}
-
-func appendField(data, field []byte) []byte {
-	return append(binary.AppendUvarint(data, uint64(len(field))), field...)
 }

@@ -160,16 +160,3 @@ func (l *link) existingInfo(ctx context.Context) (*js.StreamInfo, error) {
 	}
 	return info, err
 }
-
-// checkPermissions fails unless the user may publish to these subjects. JetStream refuses the message that it sends there.
-func (l *link) checkPermissions(subjects ...string) error {
-	for _, subject := range subjects {
-		if err := errors.Join(l.conn.Publish(subject, []byte("?")), l.conn.FlushTimeout(patience)); err != nil {
-			return err
-		}
-		if err := l.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-			return err
-		}
-	}
-	return nil
-}

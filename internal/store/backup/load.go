@@ -29,8 +29,19 @@ const (
 
 // checkMayLoad fails if the user lacks a permission whose need would only show when the old log is gone.
 func (l *link) checkMayLoad() error {
-	return l.checkPermissions(natslog.APISubject("RESTORE", l.Stream), natslog.APISubject("UPDATE", l.Stream),
-		"$JS.SNAPSHOT.RESTORE."+l.Stream+".check")
+	// JetStream refuses each of these requests, if it gets them.
+	for subject, body := range map[string]string{
+		natslog.APISubject("RESTORE", l.Stream): "", natslog.APISubject("UPDATE", l.Stream): `{"name":"another"}`,
+		"$JS.SNAPSHOT.RESTORE." + l.Stream + ".none": "",
+	} {
+		if err := errors.Join(l.conn.Publish(subject, []byte(body)), l.conn.FlushTimeout(patience)); err != nil {
+			return err
+		}
+		if err := l.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
+			return err
+		}
+	}
+	return nil
 }
 
 // configFor returns the configuration of a closed log with these contents. It has no limit on age, so that nothing expires
@@ -39,6 +50,9 @@ func (l *link) configFor(h header, template js.StreamConfig) js.StreamConfig {
 	cfg := template
 	cfg.FirstSeq, cfg.Metadata, cfg.Duplicates = h.First, maps.Clone(h.Metadata), natslog.DuplicateWindow
 	cfg.MaxAge, cfg.MaxBytes = 0, h.MaxBytes
+	if l.address.IsTemporary { // NATS would hold the keys of recent records in memory for nobody, and reads them again at its next start
+		cfg.Duplicates = time.Second
+	}
 	if h.MaxBytes > 0 { // each record's subject has the name of the log
 		cfg.MaxBytes += int64(max(0, len(l.address.LogName())-len(h.Log))) * int64(h.Last+1-h.First)
 	}

@@ -86,6 +86,9 @@ func (l *link) markAndOpen(ctx context.Context, info *js.StreamInfo, issued uint
 		return err
 	}
 	delete(info.Config.Metadata, natslog.WishesKey) // the comets of that time may be gone
+	if info.Config.MaxAge == 0 {
+		info.Config.Duplicates = natslog.DuplicateWindow
+	}
 	return l.open(ctx, info.Config)
 }
 

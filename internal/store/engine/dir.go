@@ -55,8 +55,8 @@ func claimDir(dir, role string) (_ io.Closer, err error) {
 		}
 		return f, f.Sync()
 	default:
-		return nil, fmt.Errorf("%s belongs to %q and cannot become %q: start it as before, or give all nodes empty "+
-			"directories, which begins a new log and tells clients of the gap", dir, owner, role)
+		return nil, fmt.Errorf("%s belongs to %q and cannot become %q: start it as before, or start a new store with empty "+
+			"directories, and bring the messages there with comet store-move", dir, owner, role)
 	}
 }
 

@@ -147,7 +147,7 @@ func (e *Engine) serve(ctx context.Context, jump bool, started func()) error {
 		}
 		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
-	err = cmp.Or(err, answerVerifications(n.conn, s.Name(), logs))
+	err = cmp.Or(err, answerCommands(n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}

@@ -18,10 +18,12 @@ import (
 	"github.com/halleycomet/halley/internal/store/storetls"
 )
 
-// Address says where a log is, and how to log in there. The fields are those of jetstream.Config.
+// Address says where a log is, and how to log in there. Most fields are those of jetstream.Config.
 type Address struct {
 	URLs   []string
 	Engine interface{ InProcessConn() (net.Conn, error) }
+	// IsTemporary says that the engine runs only for one command.
+	IsTemporary bool
 
 	Secrets                []string
 	Token, CredentialsFile string

@@ -106,7 +106,11 @@ func addJump(info *js.StreamInfo, issued uint64, now time.Time) (Jumps, error) {
 	if err != nil {
 		return nil, err
 	}
-	span := SequenceSpan(info)
+	return all.with(SequenceSpan(info), issued, now)
+}
+
+// with is addJump for a stream that holds these sequence numbers.
+func (all Jumps) with(span store.Span, issued uint64, now time.Time) (Jumps, error) {
 	if len(all) > 0 {
 		issued = max(issued, all[len(all)-1].Position)
 	}

@@ -1,4 +1,4 @@
-// Package readwire is how a comet asks a node of Halley's own store for records.
+// Package readwire is how a comet, or a command, asks a node of Halley's own store for records.
 //
 // The request is a [Request] as JSON, sent to the node's [Subject]. The answer has the form of NATS's answer to a direct
 // get: a message for each record, and a last one with a status. Each names the sequence number of the record before it.
@@ -34,16 +34,3 @@ const (
 	// StatusFailed means that the node cannot answer now. The header Description says why.
 	StatusFailed = "500"
 )
-
-// VerifySubject returns where the node of this name takes the name of a stream. It checks and syncs the stream's files, and
-// answers with [Verified] as JSON.
-func VerifySubject(node string) string { return "halley-verify." + node }
-
-// Verified is what a node has on its disk.
-type Verified struct {
-	Records uint64 `json:"records"`
-	// End is the last sequence number.
-	End uint64 `json:"end"`
-	// Fault says why the node cannot tell.
-	Fault string `json:"fault,omitempty"`
-}

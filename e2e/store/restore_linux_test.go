@@ -3,17 +3,15 @@
 package store
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
-// The steps are those of docs/reference/store.md.
-func TestRestoreOfThreeNodes(t *testing.T) {
+// The steps are those that docs/reference/store.md gives for damaged nodes.
+func TestRestoreOfThreeNodesFromOneDirectory(t *testing.T) {
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
 	backup := t.TempDir()
 	appendOne := func(data string) (r store.Record) {
@@ -33,18 +31,12 @@ func TestRestoreOfThreeNodes(t *testing.T) {
 	}
 	kept := appendOne("kept")
 	nodes[0].Kill()
-	if err := os.CopyFS(backup, os.DirFS(nodes[0].dir)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, exec.CommandContext(t.Context(), "cp", "-a", nodes[0].dir+"/.", backup).Run())
 	nodes[0].start(t)
 	lost := appendOne("lost")
 
 	restart(backup, t.TempDir(), t.TempDir())
-	restore := exec.CommandContext(t.Context(), proc.Program(t, "comet"), "store-restore", "nats://"+nodes[1].addr)
-	restore.Env = []string{"HALLEY_OORT_SECRET=former"}
-	if out, err := restore.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	runCommand(t, "store-restore", "nats://"+nodes[1].addr)
 	restart(nodes[0].dir, nodes[1].dir, nodes[2].dir)
 	added := appendOne("added")
 	if added.Position <= lost.Position {

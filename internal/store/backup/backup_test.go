@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+var kinds = map[string]func(*testing.T) site{
+	"a node": newNode,
+	"NATS":   func(t *testing.T) site { return newNATS(t, &server.Options{}) },
+	"encrypting NATS": func(t *testing.T) site {
+		return newNATS(t, &server.Options{JetStreamKey: "s3cret", MaxPayload: 16 << 10})
+	},
+}
+
+func TestBackupRestoresIntoEachKindOfStore(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		from, to string
+		records  int
+	}{{"a node", "NATS", 2500}, {"NATS", "a node", 2500}, {"encrypting NATS", "encrypting NATS", 2500}, {"a node", "a node", 0}} {
+		t.Run(c.from+" to "+c.to, func(t *testing.T) {
+			t.Parallel()
+			from, to := kinds[c.from](t), kinds[c.to](t)
+			comet := from.fill(c.records, func(c *jetstream.Config) { c.MaxAge, c.MaxBytes = 48*time.Hour, 64<<20 })
+			want, f := from.records(), from.save()
+			lost := storetest.Append(t, comet, "/a/b", "after the backup")
+			if f.Messages != uint64(c.records) || f.HasHoles || f.MaxAgeSeconds != 48*3600 || f.MaxBytes != 64<<20 || !slices.Equal(f.Channels, []string{"/a/*"}) {
+				t.Errorf("got the summary %+v", f.Summary)
+			}
+			if mode := must(f.file.Stat()).Mode(); mode != 0o600 {
+				t.Errorf("the file has the mode %v", mode)
+			}
+			to.IsTemporary = to.dir != ""
+			mustDo(t, to.restore(f, false))
+			if to.IsTemporary {
+				to.stop()
+				to = nodeOn(t, to.dir)
+			}
+			to.mustHave(want)
+
+			comet, _ = to.comet()
+			if n := len(want); n > 0 {
+				last := want[n-1]
+				if f.FirstPosition != want[0].Position || f.LastPosition != last.Position || !f.LastTime.Equal(last.Time) {
+					t.Errorf("got the summary %+v for the records from %+v to %+v", f.Summary, want[0], last)
+				}
+				if again := must(comet.Append(t.Context(), entry(n-1).Key, last)); again != last.Position {
+					t.Errorf("a repeated key got the position %d, want %d", again, last.Position)
+				}
+			}
+			added := storetest.Append(t, comet, "/a/b", "after the restore")
+			if since := must(comet.Declare(t.Context(), []string{"/a/*"})).Since("/a/b"); since <= lost.Position || since != added.Position-1 {
+				t.Errorf("after %d was lost, %d was added, and the log is complete since %d", lost.Position, added.Position, since)
+			}
+		})
+	}
+}
+
+func TestLargestRecordsAreCopied(t *testing.T) {
+	t.Parallel()
+	from, to := newNode(t), newNode(t)
+	comet := from.fill(1)
+	for range 2 { // With the headers of a read, it exceeds what NATS sends.
+		must(comet.Append(t.Context(), "", store.Record{Channel: "/a/b", Message: bytes.Repeat([]byte("x"), 8<<20-100)}))
+	}
+	mustDo(t, to.restore(from.save(), false))
+	to.mustHave(from.records())
+}
+
+func TestFullLogIsCopiedWhileItDropsRecords(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"a node", "NATS"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			from, to := kinds[kind](t), newNATS(t, &server.Options{})
+			to.URLs[0] += "-with-a-longer-name"
+			comet := from.fill(2000, func(c *jetstream.Config) { c.MaxBytes = 64 << 10 })
+			l, info := from.link(), from.info()
+			before := from.records()
+			for i := range 20 {
+				storetest.Append(t, comet, "/a/b", fmt.Sprint("later ", i))
+			}
+			path := filepath.Join(t.TempDir(), "backup")
+			s := must(writeFile(path, l.contents(t.Context(), info), noProgress))
+			if s.HasHoles || int(s.Messages) < len(before)-20 {
+				t.Fatalf("got %+v of %d records", s, len(before))
+			}
+			f := must(Open(t.Context(), path, noProgress))
+			defer f.Close()
+			mustDo(t, to.restore(f, false))
+			to.mustHave(before[len(before)-int(s.Messages):])
+		})
+	}
+}
+
+func TestBackupBeginsAgainIfExpiryOvertakesIt(t *testing.T) {
+	t.Parallel()
+	from := newNATS(t, &server.Options{})
+	from.fill(2500, func(c *jetstream.Config) { c.Passive = true })
+	shrink := func() {
+		cfg := from.info().Config
+		cfg.MaxMsgs = 100
+		mustDo(t, from.link().update(t.Context(), cfg))
+	}
+	if s, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", shrink)); err != nil || s.Messages != 100 || s.HasHoles {
+		t.Errorf("got %+v and the error %v, want the 100 records that are left", s, err)
+	}
+}
+
+// damage changes a byte of a record in a node's files.
+func damage(t *testing.T, dir string, i int) {
+	for _, path := range must(filepath.Glob(dir + "/jetstream/*/streams/*/msgs/*.blk")) {
+		if offset := bytes.Index(must(os.ReadFile(path)), entry(i).Record.Message); offset >= 0 {
+			f := must(os.OpenFile(path, os.O_WRONLY, 0))
+			must(f.WriteAt([]byte("!"), int64(offset)))
+			mustDo(t, f.Close())
+			return
+		}
+	}
+	t.Fatalf("no file has the record %d", i)
+}
+
+func TestDamagedRecordFailsTheBackupAndLeavesTheFormerOne(t *testing.T) {
+	t.Parallel()
+	from := newNode(t)
+	from.fill(5000) // more than one part
+	former := from.save()
+	path := former.file.Name()
+	_, err := Save(t.Context(), from.Address, path, at("copying", func() { damage(t, from.dir, 4900) }))
+	mustFail(t, err, "has lost messages")
+	if files := must(os.ReadDir(filepath.Dir(path))); len(files) != 1 || !os.SameFile(must(os.Stat(path)), must(former.file.Stat())) {
+		t.Errorf("got the files %v, want only the former backup", files)
+	}
+
+	// Now the node knows of the hole, and so do the clients of a restored log.
+	f, to := from.save(), newNode(t)
+	if !f.HasHoles || f.Messages != 4999 {
+		t.Errorf("got the summary %+v", f.Summary)
+	}
+	mustDo(t, to.restore(f, false))
+	to.stop()
+	nodeOn(t, to.dir).mustHave(from.records())
+	if _, err := os.Stat(filepath.Join(to.dir, "damaged")); err == nil {
+		t.Error("the node takes the restored hole for damage")
+	}
+}
+
+func TestHolesInOtherNATSAreCopiedOnlyIfItKnewThem(t *testing.T) {
+	t.Parallel()
+	from, to := newNATS(t, &server.Options{}), newNATS(t, &server.Options{})
+	l := from.link()
+	cfg := l.NewStream(1000)
+	cfg.Replicas, cfg.DenyDelete = 1, false
+	stream := must(must(js.New(l.conn)).CreateStream(t.Context(), cfg))
+	from.fill(2500)
+	_, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", func() {
+		mustDo(t, errors.Join(stream.DeleteMsg(t.Context(), 2500), stream.DeleteMsg(t.Context(), 3499)))
+	}))
+	mustFail(t, err, "has lost messages")
+	mustDo(t, to.restore(from.save(), false))
+	to.mustHave(from.records())
+}
+
+func TestBackupFailsIfTheLogIsRestoredMeanwhile(t *testing.T) {
+	t.Parallel()
+	from := newNode(t)
+	from.fill(10)
+	_, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", func() {
+		info := from.info()
+		mustDo(t, natslog.MarkRestored(info, 0, time.Now()))
+		mustDo(t, from.link().update(t.Context(), info.Config))
+	}))
+	mustFail(t, err, "was replaced")
+}
