@@ -19,7 +19,7 @@ func FuzzStoreReport(f *testing.F) {
 				t.Errorf("%q was taken for a channel", name)
 			}
 		}
-		if reads := r.sharesLog(own.Log) && r.coversChannel("/a/b/c"); r.mismatchWith(&own) == "" && !reads {
+		if reads := r.sharesLog(own.identity()) && r.coversChannel("/a/b/c"); r.mismatchWith(&own) == "" && !reads {
 			t.Errorf("%+v agrees, and does not read the store", r)
 		}
 	})

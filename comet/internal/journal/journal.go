@@ -17,6 +17,8 @@ const (
 	checkPeriod = time.Second
 	// askTimeout limits each question to the store.
 	askTimeout = 2 * time.Second
+	// noticeTime is how long a comet, even one that is frozen for a while, may take to notice that the log has a new ID.
+	noticeTime = 10 * time.Second
 )
 
 // ErrAway means that the store has not answered.
@@ -51,6 +53,8 @@ type Journal struct {
 	// guarded by mu
 	ring     ring
 	span     store.Span
+	former   string             // the ID before that of the span
+	replaced time.Time          // when the ID last changed
 	followed string             // the ID of the log that the ring is from
 	lost     uint64             // the end of the newest hole that a read has met
 	asked    int                // how many questions for the span have begun
@@ -94,13 +98,33 @@ func (j *Journal) Status() (store.Span, error) {
 	return j.span, j.storeErr
 }
 
-// Log returns the store's unique ID. It asks the store if need be, and is empty if there is no answer.
-func (j *Journal) Log(ctx context.Context) string {
-	span, _ := j.Status()
-	if span.Log == "" {
-		span, _ = j.refreshSpan(ctx)
+// Identity says which log a comet reads.
+type Identity struct {
+	// Log is the store's unique ID.
+	Log string
+	// Former is the ID that the store had until a moment ago, as before a restore. Comets notice that one after the other, and
+	// must not take each other for users of different stores meanwhile.
+	Former string
+}
+
+// KnownIdentity is empty until the store has answered.
+func (j *Journal) KnownIdentity() Identity {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	id := Identity{Log: j.span.Log}
+	if j.former != "" && time.Since(j.replaced) < noticeTime {
+		id.Former = j.former
 	}
-	return span.Log
+	return id
+}
+
+// Identity is KnownIdentity, but asks the store if need be.
+func (j *Journal) Identity(ctx context.Context) Identity {
+	if id := j.KnownIdentity(); id.Log != "" {
+		return id
+	}
+	_, _ = j.refreshSpan(ctx) // without an answer, the result is empty
+	return j.KnownIdentity()
 }
 
 // Follows reports whether the reader has reached the log with this ID. Until then, the coverage may be that of a former log.
@@ -165,6 +189,8 @@ func (j *Journal) followStore(ctx context.Context, began time.Time, late bool) {
 			return
 		}
 		from = min(from, position)
+	} else if j.Head() > 0 && !j.Follows(span.Log) { // other comets have written to the restored log already
+		from = min(from, max(j.Head(), span.Start, j.coverage.Since("/**")))
 	}
 	j.mu.Lock()
 	j.ring, j.followed, j.restart = newRing(from), span.Log, restart
@@ -225,6 +251,9 @@ func (j *Journal) refreshSpan(ctx context.Context) (store.Span, error) {
 	}
 	if span.Log != j.span.Log || span.End < head { // replaced, or restored from a backup
 		j.restart()
+	}
+	if span.Log != j.span.Log {
+		j.former, j.replaced = j.span.Log, time.Now()
 	}
 	j.span = span
 	return span, nil

@@ -126,8 +126,12 @@ func (c *checker) mayBeUndone(id string) bool {
 	r, isKept := c.kept[id]
 	isInBackup := isKept && r.Position <= c.Restore.LastPosition
 	belongsInBackup := p.Confirmed && p.ConfirmedAt.Before(c.Restore.BackupBegan)
-	hasLaterPosition := p.Position >= c.Restore.NextPosition
-	return !isInBackup && !belongsInBackup && !hasLaterPosition
+	return !isInBackup && !belongsInBackup
+}
+
+// isConfirmationVoid reports whether a message was confirmed by the log that the restore has replaced, as far as that is known.
+func (c *checker) isConfirmationVoid(id string) bool {
+	return c.mayBeUndone(id) && c.Publishes[id].Position < c.Restore.NextPosition
 }
 
 func (c *checker) checkLog() {
@@ -141,12 +145,12 @@ func (c *checker) checkLog() {
 		switch p, published := c.Publishes[r.ID]; {
 		case !published:
 			c.report(where, Unpublished, r.ID)
-		case p.Position != 0 && p.Position != r.Position && !c.mayBeUndone(r.ID):
+		case p.Position != 0 && p.Position != r.Position && !c.isConfirmationVoid(r.ID):
 			c.report(where, Moved, r.ID)
 		}
 	}
 	for id, p := range c.Publishes {
-		if _, kept := c.kept[id]; p.Confirmed && !kept && !c.mayBeUndone(id) {
+		if _, kept := c.kept[id]; p.Confirmed && !kept && !c.isConfirmationVoid(id) {
 			c.report(where, Lost, id)
 		}
 	}

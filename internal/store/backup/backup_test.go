@@ -64,7 +64,7 @@ func TestBackupRestoresIntoEachKindOfStore(t *testing.T) {
 				}
 			}
 			added := storetest.Append(t, comet, "/a/b", "after the restore")
-			if since := must(comet.Declare(t.Context(), []string{"/a/*"})).Since("/a/b"); since <= lost.Position || since != added.Position-1 {
+			if since := must(comet.Declare(t.Context(), []string{"/a/*"})).Since("/a/b"); since <= lost.Position || since >= added.Position {
 				t.Errorf("after %d was lost, %d was added, and the log is complete since %d", lost.Position, added.Position, since)
 			}
 		})

@@ -2,6 +2,7 @@
 package memstore
 
 import (
+	"cmp"
 	"context"
 	"sort"
 	"strconv"
@@ -51,6 +52,17 @@ func (l *Log) Wipe() {
 		start := max(l.span.End+1000, uint64(time.Now().UnixMicro()))
 		l.span = store.Span{Log: strconv.FormatUint(start, 10), Start: start, End: start}
 		l.records, l.keys, l.coverage = nil, map[string]uint64{}, nil
+	})
+}
+
+// MarkRestored gives the log a new ID, and lets its positions jump, as after the restore of a backup that has lost nothing.
+func (l *Log) MarkRestored() {
+	l.updateAndWake(func() {
+		l.span.End += 1000
+		l.span.Log = strconv.FormatUint(l.span.End, 10)
+		for pattern := range l.coverage {
+			l.coverage[pattern] = l.span.End
+		}
 	})
 }
 
@@ -148,11 +160,12 @@ func (c *Conn) Append(ctx context.Context, key string, r store.Record) (uint64, 
 
 // Follow implements store.Store.
 func (c *Conn) Follow(ctx context.Context, after uint64, deliver func(store.Record)) error {
-	for {
+	for followed := ""; ; {
 		var records []store.Record
 		expired := false
 		err := c.retryUntilDone(ctx, func(l *Log) bool {
-			records, expired = l.afterLocked(after), after < l.span.Start
+			followed = cmp.Or(followed, l.span.Log)
+			records, expired = l.afterLocked(after), after < l.span.Start || followed != l.span.Log
 			return !c.lagging && (expired || len(records) > 0)
 		})
 		if err != nil {

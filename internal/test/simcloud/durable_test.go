@@ -142,3 +142,27 @@ func TestCometWithoutTheStoreStepsBack(t *testing.T) {
 		orders.CheckPromise(subscribers...)
 	})
 }
+
+// Comets notice one after the other that their log has a new ID. Meanwhile none may forward what the others read in the store.
+func TestDurableMessagesArriveOnceAfterARestore(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		c.AddComets(3, simcloud.Durable("/orders/**"))
+		c.AddBalancer()
+		subscribers := c.AddClients(3, "/orders/1")
+		orders := c.Publish("/orders/1", 50*time.Millisecond, c.AddClients(3)...)
+		for range 4 {
+			c.Store.SetDown(true)
+			time.Sleep(c.Between(3*time.Second, 4*time.Second))
+			c.Store.MarkRestored()
+			c.Store.SetDown(false)
+			time.Sleep(3 * time.Second)
+		}
+		orders.Stop()
+		for _, k := range subscribers {
+			if got, want := orders.Received(k), orders.Kept(); !slices.Equal(got, want) {
+				c.Errorf("%s got %d messages, want the %d of the store in their order", k.Name(), len(got), len(want))
+			}
+		}
+	})
+}
