@@ -55,10 +55,12 @@ func TestStoreBackupCheckAndRestore(t *testing.T) {
 	}
 
 	for want, args := range map[string][]string{
-		"no file of comet store-backup; nothing was changed": {"store-restore", restored, written(t, "other", "text")},
-		"only --replace deletes":                             {"store-restore", dir, file},
-		"--replace needs the FILE":                           {"store-restore", dir, "--replace"},
-		"not the directory of a store":                       {"store-backup", restored, file},
+		"not a backup of the store; nothing was changed": {"store-restore", restored, written(t, "other", "text")},
+		"only --replace deletes":                         {"store-restore", dir, file},
+		"also give its FILE":                             {"store-restore", dir},
+		"like nats://host:4222":                          {"store-restore", "127.0.0.1:4222", file},
+		"needs a file":                                   {"store-backup", dir, "-"},
+		"not the directory of a store":                   {"store-backup", restored, file},
 	} {
 		if c := finish(t, args...); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
 			t.Errorf("%v: got the status %d and %q, want %q", args, c.wait(), c.stderr, want)
@@ -85,6 +87,19 @@ func TestStoreMove(t *testing.T) {
 	})
 	mustReplayOneMessage(t, "--store", "nats://"+addr)
 
-	mustPrint(t, `{"messages":1}`, "store-restore", "--json", dir)
+	mustPrint(t, `{"messages":1}`, "store-restore", "--json", "--replace", dir)
 	m.until("the old store is open", func() bool { return m.metric("halley_comet_store_up") == "1" })
+}
+
+func TestInterruptedRestoreFails(t *testing.T) {
+	t.Parallel()
+	m, dir := serveOneMessage(t)
+	file := filepath.Join(t.TempDir(), "backup")
+	mustPrint(t, "", "store-backup", dir, file)
+	restore := start(t, nil, nil, "store-restore", "--replace", dir, file)
+	m.says(m.stderr, "the log is closed")
+	// On a slow machine, the restore may have ended.
+	if status := restore.stop(); (status == cli.ExitDone) != strings.Contains(restore.stdout.String(), "is restored") {
+		t.Errorf("got the status %d with %q and %q", status, restore.stdout, restore.stderr)
+	}
 }

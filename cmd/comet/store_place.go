@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"go.uber.org/zap"
@@ -30,11 +31,14 @@ type storePlaces struct {
 
 func declareStorePlaces(s *cli.Settings) *storePlaces {
 	p := &storePlaces{}
-	s.Secret(&p.secret, "oort-secret", "Secret of the cluster. It is needed only with a URL.")
+	s.Secret(&p.secret, "oort-secret", "Secret of the cluster. It is needed only with the URL of \"comet store\".")
 	declareExternalNATS(s, &p.login, &p.ca)
 	p.level, p.format = s.Log(), s.LogFormat()
 	return p
 }
+
+// endsInPort tells an address without its scheme from a new directory.
+var endsInPort = regexp.MustCompile(`:\d+(/[^/]*)?$`)
 
 func isStoreURL(place string) bool { return strings.Contains(place, "://") }
 
@@ -47,6 +51,9 @@ func (p *storePlaces) reach(call cli.Call, place string, mayBeNew bool) (a natsl
 			a.TLS, err = tlsfiles.Client(p.ca)
 		}
 		return a, err
+	}
+	if _, err := os.Stat(place); err != nil && endsInPort.MatchString(place) {
+		return a, cli.Usagef("a store's address is a URL, like nats://host:4222")
 	}
 	if logs := storedLogs(place); len(logs) > 1 || (len(logs) == 1 && logs[0] != natslog.DefaultName) {
 		return a, fmt.Errorf("%s has the logs %q: %s, once for each", place, logs, useStoreURL)

@@ -25,7 +25,7 @@ func checkDirOwner(dir string) error {
 	if err != nil { // runuser needs a name
 		return fmt.Errorf(refusal+"Give all files to the store's user with chown -R, and run this command as that user", dir, id)
 	}
-	return fmt.Errorf(refusal+"Run chown -R %[2]s %[1]s, and then this command after: runuser -u %[2]s --", dir, owner.Username)
+	return fmt.Errorf(refusal+"Begin this command with \"runuser -u %[2]s --\". If root has unpacked files there, first run: chown -R %[2]s %[1]s", dir, owner.Username)
 }
 
 // ownerOf returns the user ID of a file's owner, or that of root if it is unknown.

@@ -131,6 +131,7 @@ func backUpAndRestore(r *release) {
 		r.apply(strings.Replace(job, "store-backup", step[1], 1))
 		r.kubectl("create", "job", fmt.Sprint("now-", n), "--from=cronjob/halley-backup")
 		r.kubectl("wait", "--for=condition=complete", fmt.Sprint("job/now-", n), "--timeout=2m")
+		job = strings.Replace(job, "$(POD)", r.kubectl("get", "pods", "-l", "job-name=now-0", "-o", "jsonpath={.items[0].metadata.name}"), 1)
 	}
 	proc.Until(r.T, proc.Patience, "the restored history", func() error {
 		history, err := r.runAt("curl", "-fsS", "-H", "Authorization: Bearer "+r.keys()["HALLEY_API_TOKEN"],

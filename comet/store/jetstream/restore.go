@@ -29,7 +29,7 @@ func MarkRestored(ctx context.Context, cfg Config) (records uint64, err error) {
 		case natslog.HasCode(err, js.JSErrCodeStreamNotFound):
 			return 0, fmt.Errorf("%w %q", natslog.ErrNoLog, cfg.address().LogName())
 		case errors.Is(err, natslog.ErrInUse):
-			return 0, fmt.Errorf("%w, and may have issued positions twice: stop them, and put the backup in place again", err)
+			return 0, fmt.Errorf("%w; if you have just put a copy of its directory back, stop them, and put the copy in place again", err)
 		case err == nil, errors.Is(err, natslog.ErrClock), errors.Is(err, ErrLayout):
 			return records, err
 		case cause == nil || ctx.Err() == nil:

@@ -16,14 +16,14 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// The keys that only a closed log has.
-const (
-	transferKey = natslog.KeyPrefix + "transfer"
-	movedToKey  = natslog.KeyPrefix + "moved-to"
-)
+// transferKey is in the metadata of a copy that is not open yet, and of the log that has moved there.
+const transferKey = natslog.KeyPrefix + "transfer"
 
 // settleTime is how long appends and updates may still arrive that comets had sent before a log was closed.
 const settleTime = time.Second
+
+// reconnectTime is how long comets take to notice that a log is open, so that a publish succeeds when the command has ended.
+const reconnectTime = 400 * time.Millisecond
 
 // closed returns the configuration of a log that takes no messages. No channel has its subject.
 func closed(cfg js.StreamConfig, layout string) js.StreamConfig {
@@ -36,7 +36,7 @@ func closed(cfg js.StreamConfig, layout string) js.StreamConfig {
 func opened(cfg js.StreamConfig) js.StreamConfig {
 	cfg.Subjects, cfg.Metadata = []string{layoutOf(cfg).Log + ">"}, maps.Clone(cfg.Metadata)
 	delete(cfg.Metadata, transferKey)
-	delete(cfg.Metadata, movedToKey)
+	delete(cfg.Metadata, natslog.MovedToKey)
 	cfg.Metadata[natslog.LayoutKey] = natslog.Plain
 	if cfg.Metadata[natslog.JumpsKey] != "" {
 		cfg.Metadata[natslog.LayoutKey] = natslog.Jumping
@@ -72,7 +72,11 @@ func (l *link) open(ctx context.Context, cfg js.StreamConfig) error {
 	if err := l.delete(ctx, l.helperStream()); err != nil {
 		return err
 	}
-	return l.update(ctx, opened(cfg))
+	if err := l.update(ctx, opened(cfg)); err != nil || l.address.IsTemporary {
+		return err
+	}
+	sleep.For(ctx, reconnectTime)
+	return nil
 }
 
 // helperStream is the name of the guard, and of a trial load. No log can have it.
@@ -119,6 +123,7 @@ func (l *link) vacate(ctx context.Context, accept func(*js.StreamInfo) error, be
 			err = errors.Join(err, explain("opening the log again", l.open(context.WithoutCancel(ctx), wasOpen.Config)))
 		}
 	}()
+	l.progress("closing the store", 0, 0)
 	v.template = l.NewStream(0)
 	for attempt := 1; ; attempt++ {
 		old, err := l.info(ctx)

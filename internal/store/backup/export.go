@@ -53,7 +53,7 @@ func (l *link) contents(ctx context.Context, info *js.StreamInfo) contents {
 			}
 		}
 		// A restore or a copied directory can give the same sequence numbers to other records.
-		return l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+		return l.persist(ctx, func(ctx context.Context) error {
 			_, err := l.askAbout(ctx, h)
 			return err
 		})
@@ -68,7 +68,7 @@ type part struct {
 
 // readPart returns records or a hole after a sequence number.
 func (l *link) readPart(ctx context.Context, h header, at uint64) (p part, err error) {
-	err = l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+	err = l.persist(ctx, func(ctx context.Context) error {
 		info, err := l.askAbout(ctx, h)
 		if err != nil {
 			return err

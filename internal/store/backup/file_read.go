@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errNoBackup = errors.New("this is no file of comet store-backup")
+	errNoBackup = errors.New("the file is not a backup of the store")
 	errChanged  = errors.New("the file is cut or changed")
 )
 
@@ -39,7 +39,7 @@ type File struct {
 // Open checks a backup. The caller closes the result.
 func Open(ctx context.Context, path string, progress Progress) (*File, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a pipe would wait for its writer
-		return nil, fmt.Errorf("%s is not a regular file", path)
+		return nil, fmt.Errorf("%s is not a regular file, so it is no backup", path)
 	}
 	f, err := os.Open(path)
 	if err != nil {

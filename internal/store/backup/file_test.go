@@ -96,12 +96,16 @@ func TestFileThatChangesAfterItsCheckIsNotLoaded(t *testing.T) {
 	}
 }
 
-func TestOnlyRegularFilesAreReadAndReplaced(t *testing.T) {
+func TestOnlyBackupsAreReadAndReplaced(t *testing.T) {
 	t.Parallel()
 	_, err := Open(t.Context(), t.TempDir(), noProgress)
 	mustFail(t, err, "not a regular file")
 	_, err = writeFile(t.TempDir(), contents{}, noProgress)
 	mustFail(t, err, "not a regular file")
+	notes := filepath.Join(t.TempDir(), "notes")
+	mustDo(t, os.WriteFile(notes, []byte("text"), 0o600))
+	_, err = writeFile(notes, contents{}, noProgress)
+	mustFail(t, err, "is not replaced")
 }
 
 // FuzzFile packs its input with a right checksum, or hardly any would reach the records.

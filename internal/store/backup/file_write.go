@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -25,8 +27,8 @@ const (
 
 // writeFile writes a backup that only its owner can read. The file appears when it is on the disk, and has been read back.
 func writeFile(path string, c contents, progress Progress) (s Summary, err error) {
-	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return s, fmt.Errorf("%s is not a regular file", path)
+	if err := checkReplaceable(path); err != nil {
+		return s, err
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".partial-*")
 	if err != nil {
@@ -52,6 +54,28 @@ func writeFile(path string, c contents, progress Progress) (s Summary, err error
 		return s, err
 	}
 	return written.Summary, errors.Join(folder.Sync(), folder.Close())
+}
+
+// checkReplaceable fails unless a path is free, or has an empty file or a backup.
+func checkReplaceable(path string) error {
+	info, err := os.Lstat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	} else if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	start, err := io.ReadAll(io.LimitReader(f, int64(len(magic))))
+	if err == nil && !strings.HasPrefix(magic, string(start)) {
+		return fmt.Errorf("%s is not a backup, so it is not replaced", path)
+	}
+	return err
 }
 
 func encode(w io.Writer, c contents, progress Progress) error {

@@ -86,14 +86,14 @@ func (l *link) attempt(ctx context.Context, timeout time.Duration, requests func
 }
 
 // persist repeats requests through restarts and elections, each time with the next node.
-func (l *link) persist(ctx context.Context, timeout time.Duration, requests func(context.Context) error) error {
+func (l *link) persist(ctx context.Context, requests func(context.Context) error) error {
 	for began := time.Now(); ; sleep.For(ctx, retryPause) {
 		var err error
 		if l.conn.IsClosed() {
 			err = l.dial(ctx)
 		}
 		if err == nil {
-			err = l.attempt(ctx, timeout, requests)
+			err = l.attempt(ctx, answerTimeout, requests)
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -124,7 +124,7 @@ func isFull(err error) bool { return err != nil && fullWords.MatchString(err.Err
 
 // call calls an operation of JetStream's API that may be repeated.
 func (l *link) call(ctx context.Context, operation, stream string, body, result any) error {
-	return l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+	return l.persist(ctx, func(ctx context.Context) error {
 		return natslog.Call(ctx, l.conn, operation, stream, body, result)
 	})
 }
@@ -145,7 +145,7 @@ func (l *link) askLeader(ctx context.Context) (*js.StreamInfo, error) {
 
 // info returns what the leader says about the log, which may be closed. It is nil if there is no log.
 func (l *link) info(ctx context.Context) (info *js.StreamInfo, err error) {
-	err = l.persist(ctx, answerTimeout, func(ctx context.Context) error {
+	err = l.persist(ctx, func(ctx context.Context) error {
 		info, err = l.askLeader(ctx)
 		return err
 	})
@@ -155,8 +155,11 @@ func (l *link) info(ctx context.Context) (info *js.StreamInfo, err error) {
 // existingInfo is info for a log that must be there.
 func (l *link) existingInfo(ctx context.Context) (*js.StreamInfo, error) {
 	info, err := l.info(ctx)
-	if err == nil && info == nil {
-		err = fmt.Errorf("%w %q", natslog.ErrNoLog, l.address.LogName())
+	if err != nil || info != nil {
+		return info, err
 	}
-	return info, err
+	if hasGuard := l.call(ctx, "INFO", l.helperStream(), nil, nil) == nil; hasGuard {
+		return nil, natslog.ErrRestoring
+	}
+	return nil, fmt.Errorf("%w %q", natslog.ErrNoLog, l.address.LogName())
 }

@@ -69,7 +69,7 @@ func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, e
 		case there == nil || isUnusedCopy(there) || stateOf(there) == natslog.Moved:
 			return nil
 		case there.Config.Metadata[natslog.LogKey] == old.Config.Metadata[natslog.LogKey]:
-			return errors.New("it has this log already, so both arguments may name the same store")
+			return errors.New("it is the same store as the old one, or a copy of it")
 		case there.State.Msgs > 0:
 			return fmt.Errorf("it has %d messages, but must be empty", there.State.Msgs)
 		}
@@ -107,7 +107,7 @@ func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error)
 		return nil, errors.New("the old store has changed during the move")
 	}
 	now.Config = closed(now.Config, natslog.Moved)
-	now.Config.Metadata[transferKey], now.Config.Metadata[movedToKey] = loaded.Config.Metadata[transferKey], m.name
+	now.Config.Metadata[transferKey], now.Config.Metadata[natslog.MovedToKey] = loaded.Config.Metadata[transferKey], m.name
 	return now, m.source.update(ctx, now.Config)
 }
 
@@ -151,7 +151,7 @@ func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, er
 		return summaryOf(info), nil
 	}
 	if !has(transferKey) || !isUnusedCopy(info) {
-		return Summary{}, fmt.Errorf("the old store's log has moved before, to %s", moved.Config.Metadata[movedToKey])
+		return Summary{}, fmt.Errorf("the old store's log has moved before, to %s", moved.Config.Metadata[natslog.MovedToKey])
 	}
 	info.Config.MaxAge, info.Config.Duplicates = moved.Config.MaxAge, moved.Config.Duplicates
 	if info.Config.MaxAge > 0 {

@@ -107,18 +107,27 @@ func (l *link) putBack(ctx context.Context, path string) error {
 }
 
 // Reopen opens a store that a restore or a move has left closed, and returns the number of its messages. Its log may have gone
-// on elsewhere, so it is marked as restored. If the restore had deleted the log, comets begin an empty one.
-func Reopen(ctx context.Context, address natslog.Address, progress Progress) (messages uint64, err error) {
+// on elsewhere, so it is marked as restored. If the restore had deleted the log, comets begin an empty one. Either can lose
+// messages, so without force there is only an error that says what to do.
+func Reopen(ctx context.Context, address natslog.Address, force bool, progress Progress) (messages uint64, err error) {
 	l, err := connect(ctx, address, progress)
 	if err != nil {
 		return 0, err
 	}
 	defer l.close()
 	info, err := l.existingInfo(ctx)
-	if errors.Is(err, natslog.ErrNoLog) && l.call(ctx, "DELETE", l.helperStream(), nil, nil) == nil {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
+	if err == nil && natslog.IsClosed(info.Config) {
+		err = natslog.CheckOpen(info.Config)
+	}
+	switch _, isClosed := errors.AsType[natslog.ClosedError](err); {
+	case !isClosed:
+		return 0, cmp.Or(err, errInterfered)
+	case !force && errors.Is(err, natslog.ErrMoved):
+		return 0, fmt.Errorf("%w; bring it back with comet store-move, or if that store is gone, add --replace to give up its newer messages", err)
+	case !force:
+		return 0, fmt.Errorf("%w; repeat that command, or add --replace to open the store as it is", err)
+	case info == nil:
+		return 0, l.delete(ctx, l.helperStream())
 	}
 	sleep.For(ctx, natslog.ClosedTime) // the log may only just have been closed
 	return info.State.Msgs, l.markAndOpen(ctx, info, 0)

@@ -55,7 +55,7 @@ func TestRestoreThatIsStoppedLeavesNoHalfLog(t *testing.T) {
 		want int
 	}{
 		"repeated": {func(s site, f *File) error { return s.restore(f, false) }, 2500},
-		"given up": {func(s site, _ *File) error { _, err := Reopen(s.Context(), s.Address, noProgress); return err }, 0},
+		"given up": {func(s site, _ *File) error { _, err := Reopen(s.Context(), s.Address, true, noProgress); return err }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -66,6 +66,8 @@ func TestRestoreThatIsStoppedLeavesNoHalfLog(t *testing.T) {
 			_, err := Restore(ctx, f, s.Address, true, at("loading", stop))
 			mustFail(t, err, "stays closed")
 			awaitError(t, comet, natslog.ErrRestoring)
+			_, err = Reopen(t.Context(), s.Address, false, noProgress)
+			mustFail(t, err, "repeat that command")
 			mustDo(t, c.goOn(s, f))
 			awaitError(t, comet, nil)
 			s.mustHave(want[:c.want])

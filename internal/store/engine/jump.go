@@ -39,7 +39,7 @@ func jumpLog(ctx context.Context, conn *nats.Conn, stream string) error {
 	if err := natslog.Call(ctx, conn, "INFO", stream, nil, &info); err != nil {
 		return err
 	}
-	if isUnusable := natslog.CheckOpen(info.Config) != nil; isUnusable {
+	if errors.Is(natslog.CheckOpen(info.Config), natslog.ErrLayout) {
 		return nil // it issues no position
 	}
 	if err := natslog.JumpAtStart(&info, time.Now()); err != nil {

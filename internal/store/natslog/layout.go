@@ -17,6 +17,7 @@ const (
 	CoverageKey    = KeyPrefix + "coverage"
 	WishesKey      = KeyPrefix + "wishes"
 	JumpsKey       = KeyPrefix + "jumps"
+	MovedToKey     = KeyPrefix + "moved-to"
 	RestoredAgeKey = KeyPrefix + "restored-age"
 )
 
@@ -48,9 +49,9 @@ var ErrNoLog = errors.New("the store has no log")
 
 // The errors of closed logs.
 var (
-	ErrRestoring error = ClosedError("the log is closed for a restore; if comet store-restore has ended, run it again")
-	ErrMoving    error = ClosedError("the log is closed for a move to another store; if comet store-move has ended, run it again")
-	ErrMoved     error = ClosedError("the log has moved to another store; restart this comet with that store in --store or --store-dir")
+	ErrRestoring error = ClosedError("the log is closed, because a restore or a move into this store is running or was interrupted")
+	ErrMoving    error = ClosedError("the log is closed, because a move to another store is running or was interrupted")
+	ErrMoved     error = ClosedError("the log has moved, so use the new store")
 )
 
 // ClosedError says why a log is closed. Anybody may read it.
@@ -98,7 +99,7 @@ func CheckOpen(cfg js.StreamConfig) error {
 	case Moving:
 		return ErrMoving
 	case Moved:
-		return ErrMoved
+		return fmt.Errorf("%w: %.500s", ErrMoved, cfg.Metadata[MovedToKey])
 	case "":
 		return fmt.Errorf("%w: the stream %s is not Halley's; name another log in the path of the store's URL", ErrLayout, cfg.Name)
 	default:
