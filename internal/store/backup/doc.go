@@ -19,12 +19,12 @@
 // A closed log has a layout that comets refuse, and a subject that no channel has. It can be opened again.
 //
 //	restore   trial load, close the old log, add the guard, delete the old log, load, verify, delete the guard, mark and open
-//	move      close the source as moving; at the target as above, without the trial; note the source as moved; open the target
+//	move      empty and guard the target; close and guard the source; load and verify; note the source as moved; open the target
 //
-// The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. NATS
-// creates a loaded stream only when it is whole, and it is closed until all nodes have it on their disks. So a command that
+// The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
+// stream is closed until all nodes have it on their disks. So a command that
 // is killed leaves no half log, and never two open ones. The key halley.transfer in the metadata ties a closed copy to the
 // command that made it, which lets a repeated command go on.
 //
-// All work is done on the caller's goroutine.
+// One command at a time can claim a log. Apart from answering other commands' claims, all work is done on the caller's goroutine.
 package backup

@@ -30,7 +30,7 @@ func writeFile(path string, c contents, progress Progress) (s Summary, err error
 	if err := checkReplaceable(path); err != nil {
 		return s, err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".partial-*")
+	f, err := os.CreateTemp(filepath.Dir(path), ".halley-backup-partial-*")
 	if err != nil {
 		return s, fmt.Errorf("cannot write %s: %w", path, cmp.Or(errors.Unwrap(err), err))
 	}

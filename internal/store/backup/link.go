@@ -32,9 +32,10 @@ type link struct {
 	address  natslog.Address
 	progress Progress
 
-	conn *nats.Conn
-	turn int
-	deny atomic.Pointer[context.CancelCauseFunc] // ends the attempt that is under way
+	conn  *nats.Conn
+	turn  int
+	claim *claim                                  // nil for a command that changes nothing
+	deny  atomic.Pointer[context.CancelCauseFunc] // ends the attempt that is under way
 }
 
 // connect fails if none of the store's nodes lets the command in.
@@ -63,10 +64,11 @@ func (l *link) dial(ctx context.Context) error {
 		}
 	})
 	l.turn++
-	if err == nil {
-		l.conn = conn
+	if err != nil {
+		return err
 	}
-	return err
+	l.conn = conn
+	return l.listenForClaims()
 }
 
 func (l *link) close() { l.conn.Close() }
@@ -139,8 +141,11 @@ func (l *link) askLeader(ctx context.Context) (*js.StreamInfo, error) {
 	if err == nil && !natslog.IsClosed(info.Config) {
 		err = natslog.CheckOpen(info.Config)
 	}
+	if err == nil && !isUnusedCopy(&info) { // the rest of an upload may never get a leader
+		err = natslog.CheckLeader(&info)
+	}
 	_, badJumps := natslog.ParseJumps(info.Config)
-	return &info, cmp.Or(err, badJumps, natslog.CheckLeader(&info))
+	return &info, cmp.Or(err, badJumps)
 }
 
 // info returns what the leader says about the log, which may be closed. It is nil if there is no log.
@@ -158,8 +163,19 @@ func (l *link) existingInfo(ctx context.Context) (*js.StreamInfo, error) {
 	if err != nil || info != nil {
 		return info, err
 	}
-	if hasGuard := l.call(ctx, "INFO", l.helperStream(), nil, nil) == nil; hasGuard {
+	if guard, _ := l.findGuard(ctx); guard != nil { // a backup's user need not have the permission for that
 		return nil, natslog.ErrRestoring
 	}
 	return nil, fmt.Errorf("%w %q", natslog.ErrNoLog, l.address.LogName())
+}
+
+// checkPublish sends a message, and fails if the user lacks a permission for that, or for an earlier subscription.
+func (l *link) checkPublish(subject, body string) error {
+	if err := errors.Join(l.conn.Publish(subject, []byte(body)), l.conn.FlushTimeout(patience)); err != nil {
+		return err
+	}
+	if err := l.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
+		return err
+	}
+	return nil
 }

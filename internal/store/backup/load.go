@@ -21,27 +21,55 @@ import (
 )
 
 const (
-	// chunkSize must reach NATS within 5 s, or NATS gives the upload up.
-	chunkSize = 64 << 10
+	codeLimitRequired js.ErrorCode = 10113
+
+	// uploadTimeout is how long NATS waits for each chunk.
+	uploadTimeout = 5 * time.Second
+	chunkSize     = 64 << 10
 	// openingSpeed is how many bytes of an upload NATS opens in a second, at least.
 	openingSpeed = 1 << 20
 )
 
-// checkMayLoad fails if the user lacks a permission whose need would only show when the old log is gone.
-func (l *link) checkMayLoad() error {
+// checkMayLoad fails for what would otherwise only show when the old log is gone.
+func (l *link) checkMayLoad(ctx context.Context) error {
 	// JetStream refuses each of these requests, if it gets them.
-	for subject, body := range map[string]string{
-		natslog.APISubject("RESTORE", l.Stream): "", natslog.APISubject("UPDATE", l.Stream): `{"name":"another"}`,
-		"$JS.SNAPSHOT.RESTORE." + l.Stream + ".none": "",
-	} {
-		if err := errors.Join(l.conn.Publish(subject, []byte(body)), l.conn.FlushTimeout(patience)); err != nil {
-			return err
-		}
-		if err := l.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-			return err
-		}
+	err := cmp.Or(l.checkPublish(natslog.APISubject("RESTORE", l.Stream), ""),
+		l.checkPublish(natslog.APISubject("UPDATE", l.Stream), `{"name":"another"}`),
+		l.checkPublish("$JS.SNAPSHOT.RESTORE."+l.Stream+".none", ""))
+	if err == nil && natslog.IsOlderThan(l.conn, natslog.EncryptedRestoresSince) {
+		err = l.checkConversion(ctx)
 	}
-	return nil
+	return err
+}
+
+// checkConversion fails for an old NATS that encrypts its files. While that converts a restored file, it lists all lower
+// sequence numbers as deleted, and a log has more of them than any memory holds. A stream with low numbers shows that harmlessly.
+func (l *link) checkConversion(ctx context.Context) error {
+	if guard, err := l.findGuard(ctx); guard != nil || err != nil {
+		return err // the command that has left the guard has passed this check
+	}
+	const first, last = 100, 102 // NATS counts deleted records only if there is a hole
+	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: []string{l.helperStream()}, Replicas: 1, MaxBytes: 1024, MaxConsumers: -1}
+	if l.conn.ConnectedClusterName() != "" {
+		cfg.Replicas = l.NewStream(0).Replicas
+	}
+	if err := l.delete(ctx, cfg.Name); err != nil {
+		return err
+	}
+	var loaded js.StreamInfo
+	err := l.sendSnapshot(ctx, cfg, js.StreamState{FirstSeq: first, LastSeq: last}, nil, func(s *logfiles.Snapshot) (int, error) {
+		add := func(sequence uint64) error {
+			return s.Add(logfiles.Record{Sequence: sequence, Time: time.Now().UnixNano(), Subject: []byte(cfg.Name)})
+		}
+		return 0, cmp.Or(add(first), add(last), s.Close(last))
+	})
+	if err == nil {
+		err = l.call(ctx, "INFO", cfg.Name, map[string]bool{"deleted_details": true}, &loaded)
+	}
+	if err := cmp.Or(err, l.delete(ctx, cfg.Name)); err != nil || loaded.State.NumDeleted < first/2 {
+		return err
+	}
+	return fmt.Errorf("this NATS cannot restore into encrypted files; upgrade it to %v or later", natslog.EncryptedRestoresSince)
 }
 
 // configFor returns the configuration of a closed log with these contents. It has no limit on age, so that nothing expires
@@ -50,6 +78,7 @@ func (l *link) configFor(h header, template js.StreamConfig) js.StreamConfig {
 	cfg := template
 	cfg.FirstSeq, cfg.Metadata, cfg.Duplicates = h.First, maps.Clone(h.Metadata), natslog.DuplicateWindow
 	cfg.MaxAge, cfg.MaxBytes = 0, h.MaxBytes
+	cfg.MaxConsumers = -1      // A cluster of NATS 2.11 does not fill in this default, and would refuse each update.
 	if l.address.IsTemporary { // NATS would hold the keys of recent records in memory for nobody, and reads them again at its next start
 		cfg.Duplicates = time.Second
 	}
@@ -77,51 +106,80 @@ func (l *link) load(ctx context.Context, c contents, v vacancy) (*js.StreamInfo,
 func (l *link) tryLoad(ctx context.Context, c contents, beside js.StreamConfig) error {
 	cfg := l.configFor(c.header, beside)
 	cfg.Name, cfg.Subjects, cfg.RePublish = l.helperStream(), []string{l.helperStream()}, nil
-	if err := l.delete(ctx, cfg.Name); err != nil {
-		return err
+	if l.call(ctx, "DELETE", cfg.Name, nil, nil) == nil { // a command that was killed has left it
+		l.outwaitUpload(ctx, cfg.Replicas)
 	}
 	_, err := l.upload(ctx, "trying the file", c, cfg)
 	return cmp.Or(err, l.delete(context.WithoutCancel(ctx), cfg.Name))
 }
 
+// outwaitUpload waits until a cluster has given up the upload of a command that was killed. It then deletes the stream of that name.
+func (l *link) outwaitUpload(ctx context.Context, replicas int) {
+	if replicas > 1 {
+		sleep.For(ctx, uploadTimeout+time.Second)
+	}
+}
+
 // upload creates a stream with the contents, and returns the number of records.
 func (l *link) upload(ctx context.Context, step string, c contents, cfg js.StreamConfig) (uint64, error) {
+	var t tally
+	write := func(snapshot *logfiles.Snapshot) (size int, err error) {
+		subject := []byte(l.Log)
+		t, err = c.count(l.progress, step, func(r record) error {
+			subject, size = append(subject[:len(l.Log)], r.subject...), size+len(r.header)+len(r.message)
+			return snapshot.Add(logfiles.Record{Sequence: r.sequence, Time: r.time, Subject: subject, Header: r.header, Message: r.message})
+		})
+		if err != nil {
+			return 0, err // without the end of the archive, NATS drops the upload
+		}
+		return size, snapshot.Close(c.Last)
+	}
+	// During an upload, NATS wants room for the stream's limit and for its records. So the limit comes afterwards, if NATS allows that.
+	unlimited, state := cfg, js.StreamState{FirstSeq: c.First, LastSeq: c.Last}
+	unlimited.MaxBytes = -1
+	var loaded js.StreamInfo
+	err := l.sendSnapshot(ctx, unlimited, state, &loaded, write)
+	if natslog.HasCode(err, codeLimitRequired) {
+		err = l.sendSnapshot(ctx, cfg, state, &loaded, write)
+	}
+	if err == nil {
+		err = checkCount(loaded.State, t.records, c.Last)
+	}
+	if err == nil {
+		err = l.call(ctx, "UPDATE", cfg.Name, cfg, nil)
+	}
+	return t.records, err
+}
+
+// sendSnapshot restores a stream from what write adds to its archive, and reads NATS's response into result. write returns the size.
+func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
 	var to struct {
 		Subject string `json:"deliver_subject"`
 	}
-	request := map[string]any{"config": cfg, "state": js.StreamState{FirstSeq: c.First, LastSeq: c.Last}}
-	if err := l.call(ctx, "RESTORE", cfg.Name, request, &to); err != nil {
-		return 0, err
+	if err := l.call(ctx, "RESTORE", cfg.Name, map[string]any{"config": cfg, "state": state}, &to); err != nil {
+		return err
 	}
 	meta, err := json.Marshal(struct {
 		Created time.Time
 		js.StreamConfig
 	}{time.Now().UTC(), cfg})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
 	packed := s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))
 	snapshot, err := logfiles.NewSnapshot(packed, cfg.Name, meta)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	subject, size := []byte(l.Log), 0
-	t, err := c.count(l.progress, step, func(r record) error {
-		subject, size = append(subject[:len(l.Log)], r.subject...), size+len(r.header)+len(r.message)
-		return snapshot.Add(logfiles.Record{Sequence: r.sequence, Time: r.time, Subject: subject, Header: r.header, Message: r.message})
-	})
+	size, err := write(snapshot)
+	if err == nil {
+		err = packed.Close()
+	}
 	if err != nil {
-		return 0, err // without the end of the archive, NATS drops the upload
+		return err
 	}
-	if err := cmp.Or(snapshot.Close(c.Last), packed.Close()); err != nil {
-		return 0, err
-	}
-	var loaded js.StreamInfo
-	if err := chunks.send(nil, patience+time.Duration(size/openingSpeed)*time.Second, &loaded); err != nil {
-		return 0, err
-	}
-	return t.records, checkCount(loaded.State, t.records, c.Last)
+	return chunks.send(nil, patience+time.Duration(size/openingSpeed)*time.Second, result)
 }
 
 func checkCount(state js.StreamState, records, end uint64) error {

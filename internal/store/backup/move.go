@@ -1,11 +1,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 
+	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/sleep"
@@ -25,7 +26,10 @@ func Move(ctx context.Context, from, to natslog.Address, name string, progress P
 		return Summary{}, explain("the new store", err)
 	}
 	defer target.close()
-	m := move{source, target, name}
+	m := move{source, target, name, rand.Text()}
+	if err := source.claimFor(ctx, m.command); err != nil {
+		return Summary{}, explain("the old store", err)
+	}
 	old, err := source.existingInfo(ctx)
 	if err != nil {
 		return Summary{}, explain("the old store", err)
@@ -44,7 +48,7 @@ func Move(ctx context.Context, from, to natslog.Address, name string, progress P
 
 type move struct {
 	source, target *link
-	name           string
+	name, command  string
 }
 
 // transfer copies the log, and returns the source as moved. If it fails, the source is open again.
@@ -65,20 +69,19 @@ func (m move) transfer(ctx context.Context, old *js.StreamInfo) (*js.StreamInfo,
 
 func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, error) {
 	accept := func(there *js.StreamInfo) error {
-		switch {
-		case there == nil || isUnusedCopy(there) || stateOf(there) == natslog.Moved:
+		if there == nil || isUnusedCopy(there) {
 			return nil
-		case there.Config.Metadata[natslog.LogKey] == old.Config.Metadata[natslog.LogKey]:
+		}
+		switch isSameLog := there.Config.Metadata[natslog.LogKey] == old.Config.Metadata[natslog.LogKey]; {
+		case isSameLog && stateOf(there) == natslog.Moved && there.State.LastSeq <= old.State.LastSeq: // the log comes back
+		case isSameLog:
 			return errors.New("it is the same store as the old one, or a copy of it")
 		case there.State.Msgs > 0:
 			return fmt.Errorf("it has %d messages, but must be empty", there.State.Msgs)
 		}
 		return nil
 	}
-	there, err := m.target.info(ctx)
-	if err == nil {
-		err = cmp.Or(accept(there), checkAllNodes(there), m.target.checkMayLoad())
-	}
+	there, err := m.target.prepareLoad(ctx, m.command, accept)
 	// The comets of an empty log have higher positions than the moved one, and would take that for reverted.
 	if err == nil && there != nil && !natslog.IsClosed(there.Config) {
 		err = m.target.CheckUnused(m.target.conn)
@@ -111,20 +114,28 @@ func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error)
 	return now, m.source.update(ctx, now.Config)
 }
 
-// closeSource returns when the source is closed, and no longer changes.
+// closeSource returns when the source is closed and guarded, and no longer changes.
 func (m move) closeSource(ctx context.Context) (*js.StreamInfo, error) {
-	for attempt := 0; ; attempt++ {
+	for attempt := 1; ; attempt++ {
 		info, err := m.source.existingInfo(ctx)
-		switch {
-		case err != nil || (attempt > 0 && stateOf(info) == natslog.Moving):
-			return info, err
-		case attempt == maxClosings || (natslog.IsClosed(info.Config) && stateOf(info) != natslog.Moving):
+		if err != nil {
+			return nil, err
+		} else if natslog.IsClosed(info.Config) && stateOf(info) != natslog.Moving {
 			return nil, errInterfered
 		}
 		if err := m.source.update(ctx, closed(info.Config, natslog.Moving)); err != nil {
 			return nil, err
 		}
-		sleep.For(ctx, settleTime)
+		// One replica is enough, so that a log can leave a store that has lost a node. An account may allow only its usual number.
+		if _, err = m.source.addGuard(ctx, 1); err != nil && info.Config.Replicas > 1 {
+			_, err = m.source.addGuard(ctx, info.Config.Replicas)
+		}
+		if err == nil {
+			sleep.For(ctx, settleTime)
+			return m.source.existingInfo(ctx)
+		} else if !natslog.HasCode(err, natslog.CodeSubjectsTaken) || attempt == maxClosings {
+			return nil, err
+		}
 	}
 }
 
@@ -136,6 +147,10 @@ func (m move) reopenSource(ctx context.Context) error {
 	}
 	if stateOf(info) != natslog.Moving {
 		return natslog.CheckOpen(info.Config)
+	}
+	// Without the permissions for a guard, there is none to delete.
+	if err := m.source.delete(ctx, m.source.helperStream()); err != nil && !errors.Is(err, nats.ErrPermissionViolation) {
+		return err
 	}
 	return m.source.update(ctx, opened(info.Config))
 }

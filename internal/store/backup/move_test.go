@@ -49,6 +49,12 @@ func TestMoveLosesNothingAndCausesNoGap(t *testing.T) {
 		t.Errorf("got %+v and the age %v after %+v, or another coverage", span, age, before)
 	}
 
+	if err := from.link().update(t.Context(), opened(from.info().Config)); !natslog.HasCode(err, natslog.CodeSubjectsTaken) {
+		t.Errorf("a comet's late update gives %v, want that NATS refuses it", err)
+	}
+	stranger := newNode(t)
+	stranger.fill(0)
+	mustFail(t, stranger.moveTo(from), "messages, but must be empty")
 	mustDo(t, from.moveTo(to))
 	mustFail(t, from.moveTo(newNode(t)), "has moved before, to the new place")
 	from.stop()
@@ -100,8 +106,8 @@ func TestMoveThatFailsOpensTheOldStoreAgain(t *testing.T) {
 	t.Parallel()
 	for name, disturb := range map[string]func(from site, stop func()){
 		"it is interrupted": func(_ site, stop func()) { stop() },
-		"a comet overwrites the closed log's configuration": func(from site, _ func()) {
-			mustDo(from, from.link().update(from.Context(), opened(from.info().Config)))
+		"somebody opens the old store": func(from site, _ func()) {
+			mustDo(from, from.link().open(from.Context(), from.info().Config))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,7 +145,7 @@ func TestMoveThatWasKilledSucceedsWhenRepeated(t *testing.T) {
 			from, to := newNode(t), newNode(t)
 			from.fill(10)
 			want := from.records()
-			mustDo(t, beforeTheKill(t.Context(), move{from.link(), to.link(), ""}))
+			mustDo(t, beforeTheKill(t.Context(), move{from.link(), to.link(), "", "killed"}))
 			_, err := Save(t.Context(), from.Address, t.TempDir()+"/backup", noProgress)
 			mustFail(t, err, "move")
 			mustDo(t, from.moveTo(to))

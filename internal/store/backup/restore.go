@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -29,14 +30,11 @@ func Restore(ctx context.Context, f *File, to natslog.Address, replace bool, pro
 		}
 		return nil
 	}
-	old, err := l.info(ctx)
-	if err == nil {
-		err = cmp.Or(accept(old), checkAllNodes(old), l.checkMayLoad())
-	}
+	old, err := l.prepareLoad(ctx, rand.Text(), accept)
 	if err == nil && hasMessages(old) {
 		err = explain("trying the file beside the store's log", l.tryLoad(ctx, f.contents, old.Config))
 	}
-	mustSave := isFull(err)
+	mustSave := hasMessages(old) && isFull(err)
 	if err != nil && !mustSave {
 		return "", fmt.Errorf("%w; nothing was changed", err)
 	}
@@ -65,12 +63,25 @@ func Restore(ctx context.Context, f *File, to natslog.Address, replace bool, pro
 	return saved, fmt.Errorf("%w; the store stays closed until a restore succeeds", err)
 }
 
-// checkAllNodes fails if a node is away, which a restore would wait for in vain.
-func checkAllNodes(old *js.StreamInfo) error {
-	if old != nil && natslog.CountMissingNodes(old) > 0 {
-		return errors.New("the store needs all of its nodes for this, and one does not respond")
+// prepareLoad claims the store, and returns its log, or nil, unless a load is bound to fail. It changes nothing.
+func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.StreamInfo) error) (*js.StreamInfo, error) {
+	if err := l.claimFor(ctx, command); err != nil {
+		return nil, err
 	}
-	return nil
+	old, err := l.info(ctx)
+	if err == nil {
+		err = accept(old)
+	}
+	if err == nil && old != nil && !natslog.IsClosed(old.Config) && natslog.CountMissingNodes(old) > 0 {
+		err = errNodeMissing
+	}
+	if err == nil {
+		err = l.checkMayLoad(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return old, nil
 }
 
 func (l *link) restore(ctx context.Context, c contents, v vacancy) error {
@@ -115,6 +126,11 @@ func Reopen(ctx context.Context, address natslog.Address, force bool, progress P
 		return 0, err
 	}
 	defer l.close()
+	if force {
+		if err := l.claimFor(ctx, rand.Text()); err != nil {
+			return 0, err
+		}
+	}
 	info, err := l.existingInfo(ctx)
 	if err == nil && natslog.IsClosed(info.Config) {
 		err = natslog.CheckOpen(info.Config)
@@ -126,7 +142,10 @@ func Reopen(ctx context.Context, address natslog.Address, force bool, progress P
 		return 0, fmt.Errorf("%w; bring it back with comet store-move, or if that store is gone, add --replace to give up its newer messages", err)
 	case !force:
 		return 0, fmt.Errorf("%w; repeat that command, or add --replace to open the store as it is", err)
-	case info == nil:
+	case info == nil || (isUnusedCopy(info) && info.State.Msgs == 0): // a cluster may have the rest of an upload
+		if err := l.delete(ctx, l.Stream); err != nil {
+			return 0, err
+		}
 		return 0, l.delete(ctx, l.helperStream())
 	}
 	sleep.For(ctx, natslog.ClosedTime) // the log may only just have been closed

@@ -155,6 +155,7 @@ var restorePermissions = []string{
 	"$JS.API.STREAM.RESTORE.halley-shop", "$JS.SNAPSHOT.RESTORE.halley-shop.>",
 	"$JS.API.STREAM.INFO.halley_restore-shop", "$JS.API.STREAM.CREATE.halley_restore-shop", "$JS.API.STREAM.DELETE.halley_restore-shop",
 	"$JS.API.STREAM.RESTORE.halley_restore-shop", "$JS.SNAPSHOT.RESTORE.halley_restore-shop.>",
+	"$JS.API.STREAM.UPDATE.halley_restore-shop", "halley_restore-shop.claim",
 }
 
 func TestMissingPermissionIsNamedAndDeletesNothing(t *testing.T) {
@@ -179,5 +180,39 @@ func TestMissingPermissionIsNamedAndDeletesNothing(t *testing.T) {
 			}
 			s.mustHave(want)
 		})
+	}
+}
+
+func TestSecondCommandIsRefusedWhileOneRuns(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	s.fill(10)
+	want, f := s.records(), s.save()
+	_, err := Restore(t.Context(), f, s.Address, true, at("closing the store", func() {
+		mustFail(t, s.restore(f, true), "another restore or move is using the store; nothing was changed")
+		mustFail(t, s.moveTo(newNode(t)), "another restore or move")
+	}))
+	mustDo(t, err)
+	s.mustHave(want)
+}
+
+func TestLogThatFillsItsStoreCanBeReplaced(t *testing.T) {
+	t.Parallel()
+	s := newNATS(t, &server.Options{JetStreamMaxStore: 1100 << 10})
+	s.fill(2500, func(cfg *jetstream.Config) { cfg.MaxBytes = 1 << 20 })
+	want := s.records()
+	mustDo(t, s.restore(s.save(), true))
+	if got := s.info().Config.MaxBytes; got != 1<<20 {
+		t.Errorf("the restored log has the limit %d", got)
+	}
+	s.mustHave(want)
+}
+
+func TestSoundNATSPassesTheCheckOfItsConversion(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"NATS", "encrypting NATS"} {
+		l := kinds[kind](t).link()
+		mustDo(t, l.checkConversion(t.Context()))
+		mustFail(t, l.call(t.Context(), "INFO", l.helperStream(), nil, nil), "stream not found")
 	}
 }

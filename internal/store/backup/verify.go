@@ -16,8 +16,8 @@ import (
 )
 
 // trustTime is how long NATS must call a node current that cannot verify its files. At first it does so although the node has
-// yet to copy anything.
-const trustTime = 3 * time.Second
+// yet to copy anything, and a node whose first request is lost asks again after 5 s.
+const trustTime = 8 * time.Second
 
 var errInterfered = errors.New("another command has changed the log meanwhile")
 
@@ -34,7 +34,7 @@ func (l *link) verify(ctx context.Context, transfer string, records, end uint64)
 			return nil, errInterfered
 		}
 		nodes := l.askNodes(ctx, info, records, end)
-		lacking := cmp.Or(checkCount(info.State, records, end), nodes.lacking)
+		lacking := cmp.Or(natslog.CheckLeader(info), checkCount(info.State, records, end), nodes.lacking)
 		if lacking != nil || currentSince.IsZero() {
 			currentSince = time.Now()
 		}
@@ -58,12 +58,12 @@ type nodeReport struct {
 }
 
 func (l *link) askNodes(ctx context.Context, info *js.StreamInfo, records, end uint64) (r nodeReport) {
+	if natslog.CheckLeader(info) != nil {
+		return r
+	}
 	nodes := []*js.PeerInfo{{Name: natslog.LeaderName(l.conn, info), Current: true}}
 	if info.Cluster != nil {
 		nodes = append(nodes, info.Cluster.Replicas...)
-	}
-	if missing := natslog.CountMissingNodes(info); missing > 0 {
-		r.lacking = fmt.Errorf("%d of the store's nodes do not respond", missing)
 	}
 	for i, node := range nodes {
 		has := readwire.Verified{Records: records - min(records, node.Lag), End: end}
@@ -80,6 +80,9 @@ func (l *link) askNodes(ctx context.Context, info *js.StreamInfo, records, end u
 		if has != (readwire.Verified{Records: records, End: end}) {
 			r.lacking = fmt.Errorf("the node %s has %d of %d messages: %s", node.Name, has.Records, records, cmp.Or(has.Fault, "it is behind"))
 		}
+	}
+	if missing := natslog.CountMissingNodes(info); missing > 0 {
+		r.lacking = fmt.Errorf("%d of the store's nodes do not respond", missing)
 	}
 	return r
 }

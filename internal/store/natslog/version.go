@@ -14,6 +14,8 @@ var (
 	oldestSupported = Version{11, 8}
 	// BatchesSince is the version from which one node shares the syncs of an atomic batch.
 	BatchesSince = Version{15, 0}
+	// EncryptedRestoresSince is the version from which a server that encrypts its files is known to restore a backup.
+	EncryptedRestoresSince = Version{14, 0}
 )
 
 func (v Version) String() string { return fmt.Sprintf("2.%d.%d", v.minor, v.patch) }

@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+// The guard is an empty stream with one of the log's subjects. NATS then refuses to create the log, and also an update that a
+// comet had prepared before the log was closed, which would open it again.
+
+var errNodeMissing = errors.New("the store needs all of its nodes for this, and one does not respond")
+
+// helperStream is the name of the guard, and of a trial load. No log can have it.
+func (l *link) helperStream() string { return "halley_restore-" + l.address.LogName() }
+
+func (l *link) guardSubjects() []string { return []string{l.Log + "%guard"} }
+
+// findGuard returns nil if there is no guard.
+func (l *link) findGuard(ctx context.Context) (*js.StreamInfo, error) {
+	var info js.StreamInfo
+	err := l.call(ctx, "INFO", l.helperStream(), nil, &info)
+	if natslog.HasCode(err, js.JSErrCodeStreamNotFound) || (err == nil && !slices.Equal(info.Config.Subjects, l.guardSubjects())) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return &info, nil
+}
+
+// addGuard fails while the log is open. It returns the guard's number of replicas, which is 1 if NATS is no cluster.
+func (l *link) addGuard(ctx context.Context, replicas int) (int, error) {
+	if guard, err := l.findGuard(ctx); err != nil {
+		return 0, err
+	} else if guard != nil {
+		return guard.Config.Replicas, nil
+	}
+	if err := l.delete(ctx, l.helperStream()); err != nil { // a command that was killed may have left its trial load
+		return 0, err
+	}
+	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: replicas, MaxBytes: 1024}
+	err := l.call(ctx, "CREATE", cfg.Name, cfg, nil)
+	if natslog.HasCode(err, natslog.CodeNotClustered) {
+		cfg.Replicas = 1
+		err = l.call(ctx, "CREATE", cfg.Name, cfg, nil)
+	}
+	return cfg.Replicas, err
+}
+
+// awaitAllNodes returns when all nodes have joined the guard. The log's leader still counts a node that has only just failed.
+func (l *link) awaitAllNodes(ctx context.Context) error {
+	for began := time.Now(); time.Since(began) < answerTimeout; sleep.For(ctx, retryPause/5) {
+		if guard, err := l.findGuard(ctx); err != nil || (guard != nil && natslog.CountMissingNodes(guard) == 0) {
+			return err
+		}
+	}
+	return errNodeMissing
+}
