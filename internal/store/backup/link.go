@@ -107,8 +107,8 @@ func (l *link) persist(ctx context.Context, requests func(context.Context) error
 	}
 }
 
-// Errors of JetStream that pass when its nodes have met, or when it has given up the upload of a command that was killed.
-var passingCodes = []js.ErrorCode{10005, 10008, 10009, 10118, 10130}
+// Errors of JetStream that pass when its nodes have met, and have elected their leaders.
+var passingCodes = []js.ErrorCode{10005, 10008, 10009, 10118}
 
 // mayPass reports whether a further attempt can succeed.
 func mayPass(err error) bool {

@@ -4,30 +4,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
-	"github.com/klauspost/compress/s2"
-	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
-	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
-)
-
-const (
-	codeLimitRequired js.ErrorCode = 10113
-
-	// uploadTimeout is how long NATS waits for each chunk.
-	uploadTimeout = 5 * time.Second
-	chunkSize     = 64 << 10
-	// openingSpeed is how many bytes of an upload NATS opens in a second, at least.
-	openingSpeed = 1 << 20
 )
 
 // checkMayLoad fails for what would otherwise only show when the old log is gone.
@@ -113,13 +97,6 @@ func (l *link) tryLoad(ctx context.Context, c contents, beside js.StreamConfig) 
 	return cmp.Or(err, l.delete(context.WithoutCancel(ctx), cfg.Name))
 }
 
-// outwaitUpload waits until a cluster has given up the upload of a command that was killed. It then deletes the stream of that name.
-func (l *link) outwaitUpload(ctx context.Context, replicas int) {
-	if replicas > 1 {
-		sleep.For(ctx, uploadTimeout+time.Second)
-	}
-}
-
 // upload creates a stream with the contents, and returns the number of records.
 func (l *link) upload(ctx context.Context, step string, c contents, cfg js.StreamConfig) (uint64, error) {
 	var t tally
@@ -151,68 +128,9 @@ func (l *link) upload(ctx context.Context, step string, c contents, cfg js.Strea
 	return t.records, err
 }
 
-// sendSnapshot restores a stream from what write adds to its archive, and reads NATS's response into result. write returns the size.
-func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
-	var to struct {
-		Subject string `json:"deliver_subject"`
-	}
-	if err := l.call(ctx, "RESTORE", cfg.Name, map[string]any{"config": cfg, "state": state}, &to); err != nil {
-		return err
-	}
-	meta, err := json.Marshal(struct {
-		Created time.Time
-		js.StreamConfig
-	}{time.Now().UTC(), cfg})
-	if err != nil {
-		return err
-	}
-	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
-	packed := s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))
-	snapshot, err := logfiles.NewSnapshot(packed, cfg.Name, meta)
-	if err != nil {
-		return err
-	}
-	size, err := write(snapshot)
-	if err == nil {
-		err = packed.Close()
-	}
-	if err != nil {
-		return err
-	}
-	return chunks.send(nil, patience+time.Duration(size/openingSpeed)*time.Second, result)
-}
-
 func checkCount(state js.StreamState, records, end uint64) error {
 	if state.Msgs != records || state.LastSeq != end {
 		return fmt.Errorf("the store has taken %d messages up to the record %d, instead of %d up to %d", state.Msgs, state.LastSeq, records, end)
 	}
 	return nil
-}
-
-// chunkWriter sends an upload. An empty chunk ends it.
-type chunkWriter struct {
-	ctx     context.Context
-	link    *link
-	subject string
-}
-
-func (w *chunkWriter) Write(p []byte) (int, error) {
-	for chunk := range slices.Chunk(p, int(w.link.conn.MaxPayload())) {
-		if err := w.send(chunk, patience, nil); err != nil {
-			return 0, err
-		}
-	}
-	return len(p), nil
-}
-
-func (w *chunkWriter) send(chunk []byte, timeout time.Duration, result any) error {
-	return w.link.attempt(w.ctx, timeout, func(ctx context.Context) error {
-		for began := time.Now(); ; sleep.For(ctx, retryPause) {
-			// The node of this connection may not have heard of the subject yet.
-			err := natslog.Request(ctx, w.link.conn, &nats.Msg{Subject: w.subject, Data: chunk}, result)
-			if !errors.Is(err, nats.ErrNoResponders) || time.Since(began) > answerTimeout {
-				return err
-			}
-		}
-	})
 }

@@ -55,3 +55,17 @@ func TestMoveFailsIfTheClosedLogTakesAMessage(t *testing.T) {
 		t.Errorf("got the old store %+v and the new one %+v, want only the old one open, with 11 messages", source, target)
 	}
 }
+
+// A request whose response is lost is sent again, and then finds the stream that it has begun.
+func TestUploadBeginsAgainIfItsStreamExists(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	s.fill(3)
+	f, l := s.save(), newNode(t).link()
+	v := must(l.vacate(t.Context(), func(*js.StreamInfo) error { return nil }, func() error { return nil }))
+	for range 2 {
+		if info, err := l.load(t.Context(), f.contents, v); err != nil || info.State.Msgs != 3 {
+			t.Fatalf("got %+v and the error %v", info, err)
+		}
+	}
+}

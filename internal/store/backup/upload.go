@@ -1,0 +1,111 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/logfiles"
+	"github.com/halleycomet/halley/internal/store/natslog"
+)
+
+const (
+	codeLimitRequired js.ErrorCode = 10113
+	codeRestoreExists js.ErrorCode = 10130
+
+	// uploadTimeout is how long NATS waits for each chunk.
+	uploadTimeout = 5 * time.Second
+	chunkSize     = 64 << 10
+	// openingSpeed is how many bytes of an upload NATS opens in a second, at least.
+	openingSpeed = 1 << 20
+	// maxUploads is how often an upload begins, if the nodes lose its responses, as they may just after their start.
+	maxUploads = 3
+)
+
+// outwaitUpload waits until a cluster has given up the upload of a command that was killed. It then deletes the stream of that name.
+func (l *link) outwaitUpload(ctx context.Context, replicas int) {
+	if replicas > 1 {
+		sleep.For(ctx, uploadTimeout+time.Second)
+	}
+}
+
+// sendSnapshot restores a stream from what write adds to its archive, and reads NATS's response into result. write returns the size.
+// The caller has made sure that the stream's name is its own.
+func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
+	for attempt := 1; ; attempt++ {
+		err := l.sendSnapshotOnce(ctx, cfg, state, result, write)
+		isResponseLost := natslog.HasCode(err, codeRestoreExists) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrConnectionClosed)
+		if !isResponseLost || attempt == maxUploads {
+			return err
+		}
+		l.outwaitUpload(ctx, cfg.Replicas)
+		if err := l.delete(ctx, cfg.Name); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
+	var to struct {
+		Subject string `json:"deliver_subject"`
+	}
+	if err := l.call(ctx, "RESTORE", cfg.Name, map[string]any{"config": cfg, "state": state}, &to); err != nil {
+		return err
+	}
+	meta, err := json.Marshal(struct {
+		Created time.Time
+		js.StreamConfig
+	}{time.Now().UTC(), cfg})
+	if err != nil {
+		return err
+	}
+	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
+	packed := s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))
+	snapshot, err := logfiles.NewSnapshot(packed, cfg.Name, meta)
+	if err != nil {
+		return err
+	}
+	size, err := write(snapshot)
+	if err == nil {
+		err = packed.Close()
+	}
+	if err != nil {
+		return err
+	}
+	return chunks.send(nil, patience+time.Duration(size/openingSpeed)*time.Second, result)
+}
+
+// chunkWriter sends an upload. An empty chunk ends it.
+type chunkWriter struct {
+	ctx     context.Context
+	link    *link
+	subject string
+}
+
+func (w *chunkWriter) Write(p []byte) (int, error) {
+	for chunk := range slices.Chunk(p, int(w.link.conn.MaxPayload())) {
+		if err := w.send(chunk, patience, nil); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
+
+func (w *chunkWriter) send(chunk []byte, timeout time.Duration, result any) error {
+	return w.link.attempt(w.ctx, timeout, func(ctx context.Context) error {
+		for began := time.Now(); ; sleep.For(ctx, retryPause) {
+			// The node of this connection may not have heard of the subject yet.
+			err := natslog.Request(ctx, w.link.conn, &nats.Msg{Subject: w.subject, Data: chunk}, result)
+			if !errors.Is(err, nats.ErrNoResponders) || time.Since(began) > answerTimeout {
+				return err
+			}
+		}
+	})
+}
