@@ -123,7 +123,8 @@ func upgradeKeepsMessages(r *release) {
 // backUpAndRestore runs the manual's job once, and then the same pod with store-restore.
 func backUpAndRestore(r *release) {
 	r.install(chart, strings.Replace(durableValues, "replicas: 3", "replicas: 1", 1))
-	r.apply(`{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: halley-backups},
+	r.apply(`---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: halley-backups},
   spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`)
 	job := strings.Replace(blockOf(r.T, "kubernetes.md", "kind: CronJob"), "registry.example/halley:1", podImage, 1)
 	for n, step := range [][2]string{{"saved", "store-backup"}, {"lost", "store-restore, --replace"}} {
