@@ -27,7 +27,8 @@ func TestUpgradeStepsLoseNothing(t *testing.T) {
 	const secret = "the new secret of this cluster"
 	old, key := lastRelease().programs(t), strings.Repeat("k", 32)
 	c := newUpgradingCluster(t, key)
-	c.restartAll(old, "")
+	c.restart("store", old, "")
+	c.restartComets(old, "")
 	front := launchWithEnv(t, nil, old, "balancer", "serve", append(gossip(t, c.cloud, "front"), patientChecks...)...)
 	front.awaitHealthy(t, len(cometsToUpgrade))
 	c.front = front
@@ -43,8 +44,10 @@ func TestUpgradeStepsLoseNothing(t *testing.T) {
 	backend := delivery.Start(t, delivery.Config{Name: "backend", Pause: 100 * time.Millisecond, Publish: c.publishUntilStored})
 
 	rules := []string{"--rules-file", testenv.OpenRules(t)}
-	c.restartAll(old, secret+",loopback", rules...)
-	c.restartAll(current(t), secret, rules...)
+	c.restart("store", old, secret+",loopback")
+	c.restartComets(old, secret+",loopback", rules...)
+	c.restartComets(current(t), secret, rules...)
+	c.restart("store", current(t), secret)
 	backend.Stop()
 
 	var want []string
@@ -91,10 +94,9 @@ func newUpgradingCluster(t *testing.T, key string) *upgradingCluster {
 	return c
 }
 
-// restartAll restarts the store and then each comet, and waits after each until the cluster is whole again.
-func (c *upgradingCluster) restartAll(p programs, secret string, cometFlags ...string) {
+// restartComets restarts each comet, and waits after each until the cluster is whole again.
+func (c *upgradingCluster) restartComets(p programs, secret string, cometFlags ...string) {
 	c.t.Helper()
-	c.restart("store", p, secret)
 	for _, name := range cometsToUpgrade {
 		c.restart(name, p, secret, cometFlags...)
 		if c.front != nil {

@@ -44,13 +44,13 @@ func TestRepeatedListIsConfirmedOnlyAsFarAsItIsStored(t *testing.T) {
 			t.Parallel()
 			s := newScriptedStore(t)
 			list := must(s.encodeRun(entriesOf("a", 4), batchLimits{most: size{maxBatchRecords, maxBatchBytes}}))
-			info := js.StreamInfo{Config: s.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: c.synced, Msgs: c.synced}}
+			info := js.StreamInfo{Config: s.names.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: c.synced, Msgs: c.synced}}
 			info.Config.Replicas = 1
-			s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.Stream, func() []*nats.Msg {
+			s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.names.Stream, func() []*nats.Msg {
 				return []*nats.Msg{{Data: must(json.Marshal(info))}}
 			})
-			s.answer(s.DirectGetSubject(), func() []*nats.Msg {
-				parts := partsOfAnAnswer(s.Log+"a", []uint64{11, 12, 13})
+			s.answer(s.names.DirectGetSubject(), func() []*nats.Msg {
+				parts := partsOfAnAnswer(s.names.Log+"a", []uint64{11, 12, 13})
 				for i, index := range c.stored {
 					parts[i].Header.Set(js.MsgIDHeader, list.messages[index].Header.Get(js.MsgIDHeader))
 				}

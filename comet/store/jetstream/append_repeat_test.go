@@ -17,7 +17,7 @@ const listLength = 100
 // watchSingles returns a check that few messages have been sent outside a batch since. Each of them costs a round trip.
 func watchSingles(t *testing.T, s *Store) (wantFew func()) {
 	conn, _ := operator(t, s)
-	sub := must(conn.SubscribeSync(s.Log + ">"))
+	sub := must(conn.SubscribeSync(s.names.Log + ">"))
 	check(t, conn.FlushTimeout(storetest.Patience))
 	return func() {
 		t.Helper()

@@ -46,7 +46,7 @@ func appendAll(ctx context.Context, s *Store, entries []store.Entry) (kept []sto
 // isBatched reports whether a record was stored as a part of a batch.
 func isBatched(t *testing.T, s *Store, r store.Record) bool {
 	_, api := operator(t, s)
-	stream := must(api.Stream(t.Context(), s.Stream))
+	stream := must(api.Stream(t.Context(), s.names.Stream))
 	return must(stream.GetMsg(t.Context(), r.Position)).Header.Get(batchIDHeader) != ""
 }
 

@@ -24,7 +24,7 @@ func BenchmarkAppend(b *testing.B) {
 	r := store.Record{Channel: "/orders/new", Message: make([]byte, 200), Origin: "comet-1"}
 	ours := func() error { _, err := s.Append(b.Context(), rand.Text(), r); return err }
 	bare := func() error {
-		_, err := api.Publish(b.Context(), s.Log+"orders.new", r.Message, js.WithMsgID(rand.Text()))
+		_, err := api.Publish(b.Context(), s.names.Log+"orders.new", r.Message, js.WithMsgID(rand.Text()))
 		return err
 	}
 	const perTurn = 256

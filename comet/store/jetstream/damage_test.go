@@ -287,7 +287,7 @@ func TestOwnNATSWithAHole(t *testing.T) {
 	defer conn.Close()
 	api, err := js.New(conn, js.WithDefaultTimeout(storetest.Patience))
 	check(t, err)
-	config := s.NewStream(1000)
+	config := s.names.NewStream(1000)
 	config.Replicas, config.DenyDelete, config.MaxAge, config.MaxBytes = 1, false, DefaultMaxAge, 120_000
 	stream, err := api.CreateStream(t.Context(), config)
 	check(t, err)

@@ -39,8 +39,8 @@ func TestAnswerThatHasLostARecordIsAskedForAgain(t *testing.T) {
 			t.Parallel()
 			s := newScriptedStore(t)
 			isFirstAnswer := true
-			s.answer(s.DirectGetSubject(), func() []*nats.Msg {
-				parts := partsOfAnAnswer(s.Log+"news", want)
+			s.answer(s.names.DirectGetSubject(), func() []*nats.Msg {
+				parts := partsOfAnAnswer(s.names.Log+"news", want)
 				if isFirstAnswer {
 					parts = slices.Delete(parts, lost, lost+1)
 				}

@@ -43,7 +43,7 @@ type follower struct {
 
 // follow delivers records until something fails.
 func (f *follower) follow(ctx context.Context, conn *nats.Conn) error {
-	live, err := conn.SubscribeSync(f.store.Live + ">")
+	live, err := conn.SubscribeSync(f.store.names.Live + ">")
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
 	f.view, f.at, f.position = info.view, at, all.PositionAfter(at) // the log keeps only so many jumps without records
 	for f.at < span.End {
 		q := store.Query{After: f.at, Channel: allChannels, MaxRecords: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
-		page, err := f.store.readPage(ctx, conn, info.StreamInfo, q, f.store.Log+">", span.End)
+		page, err := f.store.readPage(ctx, conn, info.StreamInfo, q, f.store.names.Log+">", span.End)
 		if err := cmp.Or(err, f.store.checkView(ctx, conn, f.view)); err != nil {
 			return err
 		}

@@ -87,7 +87,7 @@ func operator(t testing.TB, s *Store) (*nats.Conn, js.JetStream) {
 func alter(t *testing.T, s *Store, change func(*js.StreamConfig)) js.Stream {
 	t.Helper()
 	_, api := operator(t, s)
-	stream, err := api.Stream(t.Context(), s.Stream)
+	stream, err := api.Stream(t.Context(), s.names.Stream)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func conform(t *testing.T, config func(t *testing.T) Config) {
 		a := open(t, cfg)
 		return storetest.Log{A: a, B: open(t, cfg), Wipe: func() {
 			_, api := operator(t, a)
-			if err := api.DeleteStream(t.Context(), a.Stream); err != nil {
+			if err := api.DeleteStream(t.Context(), a.names.Stream); err != nil {
 				t.Fatal(err)
 			}
 		}}

@@ -81,7 +81,7 @@ func (s *Store) AmendCoverage(ctx context.Context, amend func(store.Coverage, st
 		err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 			var old store.Coverage
 			if err := json.Unmarshal([]byte(info.Config.Metadata[natslog.CoverageKey]), &old); err != nil {
-				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, natslog.CoverageKey, s.Stream, err)
+				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, natslog.CoverageKey, s.names.Stream, err)
 			}
 			all, _ := natslog.ParseJumps(info.Config) // streamInfo has checked them
 			next = amend(maps.Clone(old), all.Span(info))

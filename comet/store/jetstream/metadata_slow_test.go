@@ -16,13 +16,13 @@ func TestUpdateThatIsNeverAnsweredInTimeIsNotRepeatedForEver(t *testing.T) {
 	t.Parallel()
 	testenv.NeedRealTime(t)
 	s := newScriptedStore(t)
-	info := js.StreamInfo{Config: s.NewStream(1)}
+	info := js.StreamInfo{Config: s.names.NewStream(1)}
 	info.Config.Replicas = 1
-	s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.Stream, func() []*nats.Msg {
+	s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.names.Stream, func() []*nats.Msg {
 		return []*nats.Msg{{Data: must(json.Marshal(info))}}
 	})
 	var updates atomic.Int32
-	s.answer(js.DefaultAPIPrefix+"STREAM.UPDATE."+s.Stream, func() []*nats.Msg {
+	s.answer(js.DefaultAPIPrefix+"STREAM.UPDATE."+s.names.Stream, func() []*nats.Msg {
 		updates.Add(1)
 		return nil
 	})

@@ -47,7 +47,7 @@ func (s *Store) markRestored(ctx context.Context, turn int) (records uint64, err
 	}
 	defer conn.Close()
 	err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
-		if err := s.CheckUnused(conn); err != nil {
+		if err := s.names.CheckUnused(conn); err != nil {
 			return false, err
 		}
 		records = info.State.Msgs

@@ -72,7 +72,7 @@ func TestLogInUseIsNotMarkedAsRestored(t *testing.T) {
 	}
 	s := open(t, cfg)
 	conn, _ := operator(t, s)
-	s.AnnounceUse(conn) // on a slow machine, s may be between two connections
+	s.names.AnnounceUse(conn) // on a slow machine, s may be between two connections
 	must(conn.RTT())
 	if _, err := MarkRestored(t.Context(), cfg); !errors.Is(err, natslog.ErrInUse) {
 		t.Errorf("MarkRestored: %v", err)

@@ -17,16 +17,16 @@ import (
 func TestSpanEndsOnlyAtRecordsThatAreSynced(t *testing.T) {
 	t.Parallel()
 	s := newScriptedStore(t)
-	cfg := s.NewStream(1)
+	cfg := s.names.NewStream(1)
 	cfg.Replicas = 1
 	cfg.AllowAtomicPublish = true
 	var counted, synced atomic.Uint64
 	var failsOnce atomic.Bool
-	s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.Stream, func() []*nats.Msg {
+	s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.names.Stream, func() []*nats.Msg {
 		state := js.StreamState{FirstSeq: 1, LastSeq: counted.Load(), Msgs: counted.Load()}
 		return []*nats.Msg{{Data: must(json.Marshal(js.StreamInfo{Config: cfg, State: state}))}}
 	})
-	s.answer(js.DefaultAPIPrefix+"STREAM.MSG.GET."+s.Stream, func() []*nats.Msg {
+	s.answer(js.DefaultAPIPrefix+"STREAM.MSG.GET."+s.names.Stream, func() []*nats.Msg {
 		if failsOnce.Swap(false) {
 			return []*nats.Msg{{Data: []byte(`{"error":{"code":503,"description":"unavailable"}}`)}}
 		}

@@ -27,13 +27,13 @@ func newFrozenComet(t *testing.T) *frozenComet {
 	t.Parallel()
 	s := &frozenComet{scriptedStore: newScriptedStore(t)}
 	s.info.Store(s.logOf(20))
-	s.answer(natslog.APISubject("INFO", s.Stream), func() []*nats.Msg { return []*nats.Msg{{Data: must(json.Marshal(s.info.Load()))}} })
+	s.answer(natslog.APISubject("INFO", s.names.Stream), func() []*nats.Msg { return []*nats.Msg{{Data: must(json.Marshal(s.info.Load()))}} })
 	storetest.Span(t, s.Store)
 	return s
 }
 
 func (s *frozenComet) logOf(records uint64) *js.StreamInfo {
-	info := &js.StreamInfo{Config: s.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: records, Msgs: records}}
+	info := &js.StreamInfo{Config: s.names.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: records, Msgs: records}}
 	info.Config.Replicas = 1
 	return info
 }
@@ -54,8 +54,8 @@ func TestFrozenCometConfirmsNoFormerPosition(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newFrozenComet(t)
 			s.minBatch.Store(minBatch)
-			must(s.node.Subscribe(s.Log+">", func(m *nats.Msg) {
-				_ = m.Respond(fmt.Appendf(nil, `{"stream":%q,"seq":11,"batch":%q}`, s.Stream, m.Header.Get(batchIDHeader)))
+			must(s.node.Subscribe(s.names.Log+">", func(m *nats.Msg) {
+				_ = m.Respond(fmt.Appendf(nil, `{"stream":%q,"seq":11,"batch":%q}`, s.names.Stream, m.Header.Get(batchIDHeader)))
 			}))
 			want := s.sleepThroughARestore() + 1
 			if got := storetest.Append(t, s.Store, "/a", "x").Position; got != want {
@@ -69,10 +69,10 @@ func TestFrozenCometDeliversNothingAtAFormerPosition(t *testing.T) {
 	s := newFrozenComet(t)
 	f := follower{store: s.Store, position: 20, deliver: func(r store.Record) { t.Errorf("delivered %+v", r) }}
 	check(t, f.catchUp(t.Context(), s.node))
-	live := must(s.node.SubscribeSync(s.Live + ">"))
+	live := must(s.node.SubscribeSync(s.names.Live + ">"))
 	s.sleepThroughARestore()
-	record := partsOfAnAnswer(s.Log+"a", []uint64{21})[0]
-	record.Subject = s.Live + "a"
+	record := partsOfAnAnswer(s.names.Log+"a", []uint64{21})[0]
+	record.Subject = s.names.Live + "a"
 	check(t, s.node.PublishMsg(record))
 	must(s.node.RTT())
 	if err := f.followLive(t.Context(), s.node, live); err == nil {
@@ -82,9 +82,9 @@ func TestFrozenCometDeliversNothingAtAFormerPosition(t *testing.T) {
 
 func TestReadThatSpansARestoreHasExpired(t *testing.T) {
 	s := newFrozenComet(t)
-	s.answer(s.DirectGetSubject(), func() []*nats.Msg {
+	s.answer(s.names.DirectGetSubject(), func() []*nats.Msg {
 		s.sleepThroughARestore()
-		return partsOfAnAnswer(s.Log+"a", []uint64{6})
+		return partsOfAnAnswer(s.names.Log+"a", []uint64{6})
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 	defer cancel()
