@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -34,17 +35,18 @@ func (l *link) findGuard(ctx context.Context) (*js.StreamInfo, error) {
 	return &info, nil
 }
 
-// addGuard fails while the log is open. It returns the guard's number of replicas, which is 1 if NATS is no cluster.
+// addGuard fails while the log is open. The guard gets at least so many replicas, or with 0 as many as a new log, and their
+// number is returned. It tells a repeated command how many the deleted log had.
 func (l *link) addGuard(ctx context.Context, replicas int) (int, error) {
 	if guard, err := l.findGuard(ctx); err != nil {
 		return 0, err
-	} else if guard != nil {
+	} else if guard != nil && guard.Config.Replicas >= replicas {
 		return guard.Config.Replicas, nil
 	}
 	if err := l.delete(ctx, l.helperStream()); err != nil { // a command that was killed may have left its trial load
 		return 0, err
 	}
-	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: replicas, MaxBytes: 1024}
+	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: cmp.Or(replicas, l.NewStream(0).Replicas), MaxBytes: 1024}
 	err := l.call(ctx, "CREATE", cfg.Name, cfg, nil)
 	if natslog.HasCode(err, natslog.CodeNotClustered) {
 		cfg.Replicas = 1

@@ -15,23 +15,26 @@ import (
 )
 
 // checkMayLoad fails for what would otherwise only show when the old log is gone.
-func (l *link) checkMayLoad(ctx context.Context) error {
+func (l *link) checkMayLoad(ctx context.Context, old *js.StreamInfo) error {
 	// JetStream refuses each of these requests, if it gets them.
 	err := cmp.Or(l.checkPublish(natslog.APISubject("RESTORE", l.Stream), ""),
 		l.checkPublish(natslog.APISubject("UPDATE", l.Stream), `{"name":"another"}`),
+		l.checkPublish(natslog.APISubject("DELETE", l.helperStream()), `{"is":"not empty"}`),
 		l.checkPublish("$JS.SNAPSHOT.RESTORE."+l.Stream+".none", ""))
-	if err == nil && natslog.IsOlderThan(l.conn, natslog.EncryptedRestoresSince) {
-		err = l.checkConversion(ctx)
+	if err != nil || !natslog.IsOlderThan(l.conn, natslog.EncryptedRestoresSince) {
+		return err
 	}
-	return err
+	// The check needs the guard's name, but a command that has left a guard for its load has passed it already.
+	guard, err := l.findGuard(ctx)
+	if hasPassed := guard != nil && (old == nil || stateOf(old) == natslog.Restoring); hasPassed || err != nil {
+		return err
+	}
+	return l.checkConversion(ctx)
 }
 
 // checkConversion fails for an old NATS that encrypts its files. While that converts a restored file, it lists all lower
 // sequence numbers as deleted, and a log has more of them than any memory holds. A stream with low numbers shows that harmlessly.
 func (l *link) checkConversion(ctx context.Context) error {
-	if guard, err := l.findGuard(ctx); guard != nil || err != nil {
-		return err // the command that has left the guard has passed this check
-	}
 	const first, last = 100, 102 // NATS counts deleted records only if there is a hole
 	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: []string{l.helperStream()}, Replicas: 1, MaxBytes: 1024, MaxConsumers: -1}
 	if l.conn.ConnectedClusterName() != "" {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -57,15 +58,22 @@ func TestMoveFailsIfTheClosedLogTakesAMessage(t *testing.T) {
 }
 
 // A request whose response is lost is sent again, and then finds the stream that it has begun.
-func TestUploadBeginsAgainIfItsStreamExists(t *testing.T) {
+func TestUploadBeginsAgainOnlyOverItsOwnStream(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
 	s.fill(3)
 	f, l := s.save(), newNode(t).link()
 	v := must(l.vacate(t.Context(), func(*js.StreamInfo) error { return nil }, func() error { return nil }))
+	cfg := l.configFor(f.contents.header, v.template)
 	for range 2 {
-		if info, err := l.load(t.Context(), f.contents, v); err != nil || info.State.Msgs != 3 {
-			t.Fatalf("got %+v and the error %v", info, err)
+		if records, err := l.upload(t.Context(), "", f.contents, cfg); err != nil || records != 3 {
+			t.Fatalf("got %d records and the error %v", records, err)
 		}
+	}
+
+	// While this command is suspended, another one opens a log.
+	mustDo(t, l.open(t.Context(), cfg))
+	if _, err := l.upload(t.Context(), "", f.contents, cfg); !errors.Is(err, errInterfered) || natslog.IsClosed(must(l.info(t.Context())).Config) {
+		t.Errorf("got the error %v, want that the open log stays", err)
 	}
 }

@@ -73,7 +73,7 @@ func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, e
 			return nil
 		}
 		switch isSameLog := there.Config.Metadata[natslog.LogKey] == old.Config.Metadata[natslog.LogKey]; {
-		case isSameLog && stateOf(there) == natslog.Moved && there.State.LastSeq <= old.State.LastSeq: // the log comes back
+		case isSameLog && stateOf(there) == natslog.Moved && continues(old, there): // the log comes back
 		case isSameLog:
 			return errors.New("it is the same store as the old one, or a copy of it")
 		case there.State.Msgs > 0:
@@ -90,6 +90,14 @@ func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, e
 		return vacancy{}, fmt.Errorf("%w; nothing was changed", err)
 	}
 	return m.target.vacate(ctx, accept, func() error { return nil })
+}
+
+// continues reports whether a log has all positions that an earlier state of it has issued. One that has grown from a copy of
+// its directory does not.
+func continues(later, earlier *js.StreamInfo) bool {
+	before, _ := natslog.ParseJumps(earlier.Config) // the link has checked both
+	now, _ := natslog.ParseJumps(later.Config)
+	return !now.HasReverted(later, before.PositionOf(earlier.State.LastSeq))
 }
 
 // copyClosed closes the source, copies it, and notes it as moved.

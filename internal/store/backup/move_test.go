@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"maps"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -152,4 +153,18 @@ func TestMoveThatWasKilledSucceedsWhenRepeated(t *testing.T) {
 			to.mustHave(want)
 		})
 	}
+}
+
+func TestLogThatHasGrownFromACopyDoesNotReplaceTheMovedOne(t *testing.T) {
+	t.Parallel()
+	from, copied := newNode(t), t.TempDir()
+	from.fill(3)
+	from.stop()
+	mustDo(t, os.CopyFS(copied, os.DirFS(from.dir)))
+	from = nodeOn(t, from.dir)
+	from.fill(5)
+	mustDo(t, from.moveTo(newNode(t)))
+	grown := nodeOn(t, copied)
+	grown.fill(10)
+	mustFail(t, grown.moveTo(from), "or a copy of it")
 }

@@ -55,7 +55,7 @@ func Restore(ctx context.Context, f *File, to natslog.Address, replace bool, pro
 	if err = l.restore(ctx, f.contents, v); err == nil {
 		return saved, nil
 	}
-	if saved != "" && ctx.Err() == nil && l.putBack(ctx, saved) == nil {
+	if saved != "" && ctx.Err() == nil && l.putBack(ctx, saved, v) == nil {
 		return saved, fmt.Errorf("%w; the store has its former messages again, and so has %s", err, saved)
 	} else if saved != "" {
 		err = fmt.Errorf("%w; the store's former messages are in %s", err, saved)
@@ -76,7 +76,7 @@ func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.
 		err = errNodeMissing
 	}
 	if err == nil {
-		err = l.checkMayLoad(ctx)
+		err = l.checkMayLoad(ctx, old)
 	}
 	if err != nil {
 		return nil, err
@@ -104,14 +104,19 @@ func (l *link) markAndOpen(ctx context.Context, info *js.StreamInfo, issued uint
 }
 
 // putBack restores the log that was saved, after the file has not fitted.
-func (l *link) putBack(ctx context.Context, path string) error {
+func (l *link) putBack(ctx context.Context, path string, v vacancy) error {
 	f, err := Open(ctx, path, l.progress)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	v, err := l.vacate(ctx, func(*js.StreamInfo) error { return nil }, func() error { return nil })
-	if err != nil {
+	onlyUnusedCopy := func(info *js.StreamInfo) error {
+		if !isUnusedCopy(info) {
+			return errInterfered
+		}
+		return nil
+	}
+	if _, err := l.vacate(ctx, onlyUnusedCopy, func() error { return nil }); err != nil {
 		return err
 	}
 	return l.restore(ctx, f.contents, v)
@@ -142,6 +147,8 @@ func Reopen(ctx context.Context, address natslog.Address, force bool, progress P
 		return 0, fmt.Errorf("%w; bring it back with comet store-move, or if that store is gone, add --replace to give up its newer messages", err)
 	case !force:
 		return 0, fmt.Errorf("%w; repeat that command, or add --replace to open the store as it is", err)
+	case info != nil && natslog.CheckLeader(info) != nil: // a follower may not have all of a copy yet
+		return 0, fmt.Errorf("%w; try again, or restore a backup", natslog.CheckLeader(info))
 	case info == nil || (isUnusedCopy(info) && info.State.Msgs == 0): // a cluster may have the rest of an upload
 		if err := l.delete(ctx, l.Stream); err != nil {
 			return 0, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,6 @@ func (l *link) outwaitUpload(ctx context.Context, replicas int) {
 }
 
 // sendSnapshot restores a stream from what write adds to its archive, and reads NATS's response into result. write returns the size.
-// The caller has made sure that the stream's name is its own.
 func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
 	for attempt := 1; ; attempt++ {
 		err := l.sendSnapshotOnce(ctx, cfg, state, result, write)
@@ -46,10 +46,28 @@ func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.S
 			return err
 		}
 		l.outwaitUpload(ctx, cfg.Replicas)
-		if err := l.delete(ctx, cfg.Name); err != nil {
+		if err := l.deleteOwnUpload(ctx, cfg); err != nil {
 			return err
 		}
 	}
+}
+
+// deleteOwnUpload deletes what a failed upload has left. If this command was suspended, another may have filled the store meanwhile.
+func (l *link) deleteOwnUpload(ctx context.Context, cfg js.StreamConfig) error {
+	guard, noGuard := l.findGuard(ctx)
+	info, noInfo := l.info(ctx)
+	if err := cmp.Or(noGuard, noInfo); err != nil {
+		return err
+	}
+	isOwn := guard == nil // a trial load has the guard's name
+	if cfg.Name == l.Stream {
+		isOwnCopy := info != nil && isUnusedCopy(info) && info.Config.Metadata[transferKey] == cfg.Metadata[transferKey]
+		isOwn = guard != nil && (info == nil || isOwnCopy)
+	}
+	if !isOwn {
+		return errInterfered
+	}
+	return l.delete(ctx, cfg.Name)
 }
 
 func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {

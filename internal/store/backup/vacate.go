@@ -77,8 +77,9 @@ func (l *link) vacate(ctx context.Context, accept func(*js.StreamInfo) error, be
 func (l *link) closeAndGuard(ctx context.Context, accept func(*js.StreamInfo) error, replicas *int) (wasOpen *js.StreamInfo, err error) {
 	for attempt := 1; ; attempt++ {
 		old, err := l.info(ctx)
+		wanted := 0
 		if err == nil && old != nil {
-			*replicas, err = old.Config.Replicas, accept(old)
+			wanted, err = old.Config.Replicas, accept(old)
 		}
 		if err == nil && old != nil && !natslog.IsClosed(old.Config) {
 			wasOpen, err = old, l.update(ctx, closed(old.Config, natslog.Restoring))
@@ -86,10 +87,8 @@ func (l *link) closeAndGuard(ctx context.Context, accept func(*js.StreamInfo) er
 		if err != nil {
 			return wasOpen, err
 		}
-		guarded, err := l.addGuard(ctx, *replicas)
-		if old == nil && err == nil {
-			*replicas = guarded
-		}
+		guarded, err := l.addGuard(ctx, wanted)
+		*replicas = cmp.Or(wanted, guarded)
 		if !natslog.HasCode(err, natslog.CodeSubjectsTaken) || attempt == maxClosings {
 			return wasOpen, err
 		}
