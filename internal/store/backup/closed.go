@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"strings"
 	"time"
@@ -73,13 +72,5 @@ func (l *link) open(ctx context.Context, cfg js.StreamConfig) error {
 		return err
 	}
 	sleep.For(ctx, reconnectTime)
-	return nil
-}
-
-// explain names the step at which an error has occurred, if there is one.
-func explain(step string, err error) error {
-	if err != nil {
-		return fmt.Errorf("%s: %w", step, err)
-	}
 	return nil
 }

@@ -22,9 +22,8 @@
 //	move      empty and guard the target; close and guard the source; load and verify; note the source as moved; open the target
 //
 // The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
-// stream is closed until all nodes have it on their disks. So a command that
-// is killed leaves no half log, and never two open ones. The key halley.transfer in the metadata ties a closed copy to the
-// command that made it, which lets a repeated command go on.
+// stream is closed until all nodes have it. So a command that is killed leaves no half log in use, and never two open ones.
+// The key halley.transfer in the metadata ties a closed copy to the command that made it, which lets a repeated command go on.
 //
 // One command at a time can claim a log. Apart from answering other commands' claims, all work is done on the caller's goroutine.
 package backup

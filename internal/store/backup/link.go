@@ -179,3 +179,11 @@ func (l *link) checkPublish(subject, body string) error {
 	}
 	return nil
 }
+
+// explain names the step at which an error has occurred, if there is one.
+func explain(step string, err error) error {
+	if err != nil {
+		return fmt.Errorf("%s: %w", step, err)
+	}
+	return nil
+}

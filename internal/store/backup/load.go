@@ -14,6 +14,27 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
+// prepareLoad claims the store, and returns its log, or nil, unless a load is bound to fail. It changes nothing.
+func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.StreamInfo) error) (*js.StreamInfo, error) {
+	if err := l.claimFor(ctx, command); err != nil {
+		return nil, err
+	}
+	old, err := l.info(ctx)
+	if err == nil {
+		err = accept(old)
+	}
+	if err == nil && old != nil && !natslog.IsClosed(old.Config) && natslog.CountMissingNodes(old) > 0 {
+		err = errNodeMissing
+	}
+	if err == nil {
+		err = l.checkMayLoad(ctx, old)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return old, nil
+}
+
 // checkMayLoad fails for what would otherwise only show when the old log is gone.
 func (l *link) checkMayLoad(ctx context.Context, old *js.StreamInfo) error {
 	// JetStream refuses each of these requests, if it gets them.
@@ -98,37 +119,6 @@ func (l *link) tryLoad(ctx context.Context, c contents, beside js.StreamConfig) 
 	}
 	_, err := l.upload(ctx, "trying the file", c, cfg)
 	return cmp.Or(err, l.delete(context.WithoutCancel(ctx), cfg.Name))
-}
-
-// upload creates a stream with the contents, and returns the number of records.
-func (l *link) upload(ctx context.Context, step string, c contents, cfg js.StreamConfig) (uint64, error) {
-	var t tally
-	write := func(snapshot *logfiles.Snapshot) (size int, err error) {
-		subject := []byte(l.Log)
-		t, err = c.count(l.progress, step, func(r record) error {
-			subject, size = append(subject[:len(l.Log)], r.subject...), size+len(r.header)+len(r.message)
-			return snapshot.Add(logfiles.Record{Sequence: r.sequence, Time: r.time, Subject: subject, Header: r.header, Message: r.message})
-		})
-		if err != nil {
-			return 0, err // without the end of the archive, NATS drops the upload
-		}
-		return size, snapshot.Close(c.Last)
-	}
-	// During an upload, NATS wants room for the stream's limit and for its records. So the limit comes afterwards, if NATS allows that.
-	unlimited, state := cfg, js.StreamState{FirstSeq: c.First, LastSeq: c.Last}
-	unlimited.MaxBytes = -1
-	var loaded js.StreamInfo
-	err := l.sendSnapshot(ctx, unlimited, state, &loaded, write)
-	if natslog.HasCode(err, codeLimitRequired) {
-		err = l.sendSnapshot(ctx, cfg, state, &loaded, write)
-	}
-	if err == nil {
-		err = checkCount(loaded.State, t.records, c.Last)
-	}
-	if err == nil {
-		err = l.call(ctx, "UPDATE", cfg.Name, cfg, nil)
-	}
-	return t.records, err
 }
 
 func checkCount(state js.StreamState, records, end uint64) error {

@@ -63,27 +63,6 @@ func Restore(ctx context.Context, f *File, to natslog.Address, replace bool, pro
 	return saved, fmt.Errorf("%w; the store stays closed until a restore succeeds", err)
 }
 
-// prepareLoad claims the store, and returns its log, or nil, unless a load is bound to fail. It changes nothing.
-func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.StreamInfo) error) (*js.StreamInfo, error) {
-	if err := l.claimFor(ctx, command); err != nil {
-		return nil, err
-	}
-	old, err := l.info(ctx)
-	if err == nil {
-		err = accept(old)
-	}
-	if err == nil && old != nil && !natslog.IsClosed(old.Config) && natslog.CountMissingNodes(old) > 0 {
-		err = errNodeMissing
-	}
-	if err == nil {
-		err = l.checkMayLoad(ctx, old)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return old, nil
-}
-
 func (l *link) restore(ctx context.Context, c contents, v vacancy) error {
 	info, err := l.load(ctx, c, v)
 	if err != nil {

@@ -37,6 +37,37 @@ func (l *link) outwaitUpload(ctx context.Context, replicas int) {
 	}
 }
 
+// upload creates a stream with the contents, and returns the number of records.
+func (l *link) upload(ctx context.Context, step string, c contents, cfg js.StreamConfig) (uint64, error) {
+	var t tally
+	write := func(snapshot *logfiles.Snapshot) (size int, err error) {
+		subject := []byte(l.Log)
+		t, err = c.count(l.progress, step, func(r record) error {
+			subject, size = append(subject[:len(l.Log)], r.subject...), size+len(r.header)+len(r.message)
+			return snapshot.Add(logfiles.Record{Sequence: r.sequence, Time: r.time, Subject: subject, Header: r.header, Message: r.message})
+		})
+		if err != nil {
+			return 0, err // without the end of the archive, NATS drops the upload
+		}
+		return size, snapshot.Close(c.Last)
+	}
+	// During an upload, NATS wants room for the stream's limit and for its records. So the limit comes afterwards, if NATS allows that.
+	unlimited, state := cfg, js.StreamState{FirstSeq: c.First, LastSeq: c.Last}
+	unlimited.MaxBytes = -1
+	var loaded js.StreamInfo
+	err := l.sendSnapshot(ctx, unlimited, state, &loaded, write)
+	if natslog.HasCode(err, codeLimitRequired) {
+		err = l.sendSnapshot(ctx, cfg, state, &loaded, write)
+	}
+	if err == nil {
+		err = checkCount(loaded.State, t.records, c.Last)
+	}
+	if err == nil {
+		err = l.call(ctx, "UPDATE", cfg.Name, cfg, nil)
+	}
+	return t.records, err
+}
+
 // sendSnapshot restores a stream from what write adds to its archive, and reads NATS's response into result. write returns the size.
 func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
 	for attempt := 1; ; attempt++ {
