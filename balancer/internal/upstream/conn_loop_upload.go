@@ -17,7 +17,7 @@ const (
 	commonUpload
 	// rareUpload: it was made for this upload, and is closed in order.
 	rareUpload
-	// refusedUpload: it is closed like an idle one, because nothing on it is wanted any more.
+	// refusedUpload: it is closed, or reset if ports are scarce.
 	refusedUpload
 )
 

@@ -37,6 +37,20 @@ func (p *pool) takeSecure() (*Conn, net.Conn) {
 	return w, server
 }
 
+// connectionKinds open a connection of each kind whose bytes are counted differently, and return both its ends.
+var connectionKinds = map[string]func(*pool) (*Conn, net.Conn){
+	"plain": func(p *pool) (*Conn, net.Conn) { return p.Take(true) },
+	"TLS":   (*pool).takeSecure,
+	"PROXY": func(p *pool) (*Conn, net.Conn) {
+		p.connector.Proxy = ProxyV1
+		w, other := p.Take(true)
+		if _, err := bufio.NewReader(other).ReadString('\n'); err != nil {
+			p.t.Fatal(err)
+		}
+		return w, other
+	},
+}
+
 // inNewLoop moves a connection into a loop, and calls test there. No event is delivered meanwhile.
 func inNewLoop(t *testing.T, from *Conn, test func(*Conn)) {
 	t.Helper()
@@ -80,18 +94,7 @@ func awaitInput(c *Conn) {
 func TestRequestAfterAnOrderlyCloseIsUnsent(t *testing.T) {
 	t.Parallel()
 	testenv.NeedLinux(t, testenv.TCPState)
-	for name, open := range map[string]func(*pool) (*Conn, net.Conn){
-		"plain": func(p *pool) (*Conn, net.Conn) { return p.Take(true) },
-		"TLS":   (*pool).takeSecure,
-		"PROXY": func(p *pool) (*Conn, net.Conn) {
-			p.connector.Proxy = ProxyV1
-			w, other := p.Take(true)
-			if _, err := bufio.NewReader(other).ReadString('\n'); err != nil {
-				p.t.Fatal(err)
-			}
-			return w, other
-		},
-	} {
+	for name, open := range connectionKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w, other := open(NewPool(t, nil))
