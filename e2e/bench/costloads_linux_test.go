@@ -60,7 +60,7 @@ func sizeLoads() (loads []costLoad) {
 				name := fmt.Sprintf("%s-%s-%dk", tls.name, kind.name, size/1000)
 				loads = append(loads, costLoad{
 					name: name, text: name, isSecure: tls.clients, hasSecureBackends: tls.servers,
-					perWindow: min(max(10_000_000/size, 4), 400), prepare: exchanges(4, kind.exchange),
+					perWindow: min(max(40_000_000/size, 4), 2000), prepare: exchanges(4, kind.exchange),
 				})
 			}
 		}
