@@ -91,8 +91,8 @@ func measureReturns(t *testing.T, clients int) {
 	proc.Until(t, 5*time.Minute, "the node", func() error { return n.check(t) })
 	t.Logf("the start takes %.1f s, and %.2f s of processor time", time.Since(began).Seconds(), n.measureUsage(t).seconds)
 	reader, publisher := connect(t, []*node{n}, "former"), connect(t, []*node{n}, "former")
-	after := storetest.Append(t, publisher, "/live", began.String()).Position - 19*logChannels
-	storetest.Span(t, reader)
+	storetest.Append(t, publisher, "/live", began.String())
+	after := storetest.Span(t, reader).Start + logChannels // Positions jump at each start, so this cannot count from the end.
 	usual := measurePublishes(t, publisher, func() { <-time.After(time.Second) })
 	dropFromCache(t, filepath.Join(*fullLog, logBlocks))
 
