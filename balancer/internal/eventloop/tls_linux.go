@@ -185,13 +185,14 @@ func (t *tlsTransport) translateEvents(e Events) Events {
 }
 
 // readTLS implements [Socket.Read] for TLS. It reads all available data, even across records. It reads
-// nothing while output is buffered (but see [Client]), because a TLS read may also write.
+// nothing while output waits to be flushed (but see [Client]), because a TLS read may also write.
 func (s *Socket) readTLS(p []byte) (int, error) {
 	defer panicguard.Mark()
 	b, n := s.tls.transport, 0
 	b.drained = false
 	for n < len(p) {
-		if len(b.unsent) > 0 && (!b.duplex || len(b.unsent) > 2*maxRecord) {
+		awaitsFlush := len(b.unsent) > 0 && b.flushErr == nil
+		if awaitsFlush && (!b.duplex || len(b.unsent) > 2*maxRecord) {
 			b.readPaused = true
 			break
 		}

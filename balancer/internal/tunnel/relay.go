@@ -61,6 +61,7 @@ type relay struct {
 	down, up                  stream           // from comet to client, and back
 	cometFrames, clientFrames wsframe.Follower // track the frames read from down and up, respectively
 	cometUnwritable           bool             // the comet accepts no more data, so the client's is dropped
+	clientUnwritable          bool             // a write to the client has failed, so only its last bytes are still forwarded
 	closing                   bool             // the graceful close requested by CloseGracefully has begun
 	cometWillClose            bool             // the comet has been asked by a ping to close, or has asked for the barrier
 	hasRequested              bool             // the comet has been sent a request to release the session
@@ -142,6 +143,10 @@ func (r *relay) start(begun Preamble) {
 // handleCloseRequests acts on CloseNow, CloseGracefully and Wake.
 func (r *relay) handleCloseRequests() {
 	defer panicguard.RecoverMarked(r.handlePanic)
+	if r.clientUnwritable {
+		r.forwardLastBytes()
+		return
+	}
 	r.applyPendingClose()
 }
 
@@ -154,8 +159,12 @@ func (r *relay) handlePanic(p *panicguard.Panic) {
 // handleEvents acts on the events of a side that is not closed.
 func (r *relay) handleEvents(s side, e eventloop.Events) {
 	defer panicguard.RecoverMarked(r.handlePanic)
-	if e&eventloop.Ended != 0 {
+	switch {
+	case e&eventloop.Ended != 0, r.clientUnwritable && e&eventloop.Expired != 0:
 		r.closeBoth()
+		return
+	case r.clientUnwritable:
+		r.forwardLastBytes()
 		return
 	}
 	in, out := &r.up, &r.down

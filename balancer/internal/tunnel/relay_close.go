@@ -96,6 +96,9 @@ func (r *relay) completeGracefulClose() { r.reason.CompareAndSwap(uint32(None), 
 // handleEOF is called when one side sends no more.
 func (r *relay) handleEOF(d *stream) bool {
 	switch {
+	case d == &r.up && r.clientUnwritable:
+		r.closeBoth()
+		return false
 	case d == &r.up:
 		r.isClientGone = true
 		r.giveUpOnClient()
@@ -203,7 +206,7 @@ func (r *relay) handleWriteError(d *stream) bool {
 		if r.isWritingLosable { // The kernel does not count the bytes that it has refused.
 			r.reportCutOff()
 		}
-		r.closeBoth()
+		r.stopWritingToClient()
 		return false
 	}
 	r.cometUnwritable = true // a read will notice that the comet is gone
