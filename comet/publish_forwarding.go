@@ -52,7 +52,7 @@ func (f *forwarding) await() {
 
 // queueReply is await for a socket, which goes on reading. Its later replies wait behind this one.
 func (f *forwarding) queueReply(k *socket, frame []byte) {
-	if !k.isBacklogged && f.isCaughtUp() {
+	if !k.isBacklogged() && f.isCaughtUp() {
 		k.QueueFrame(frame)
 		return
 	}

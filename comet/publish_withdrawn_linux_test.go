@@ -2,14 +2,19 @@ package comet
 
 import (
 	"fmt"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/duplex"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -156,4 +161,78 @@ func TestResetWhileThePolicyDecides(t *testing.T) {
 			t.Error("it was published")
 		}
 	})
+}
+
+// A page that is left closes its WebSocket without reading the replies, so the connection is reset while the comet is still
+// busy with the page's publishes. Only the close frame tells that from a balancer that gives up.
+func TestLastPublishesOfAResetWebSocket(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		sendsCloseFrame, continuesElsewhere bool
+		wantPublished                       float64
+	}{
+		"with a close frame":             {sendsCloseFrame: true, wantPublished: 3},
+		"without one":                    {},
+		"its session is on a new socket": {sendsCloseFrame: true, continuesElsewhere: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bothWays(t, func(t *testing.T) {
+				ln, dial := listen(t)
+				a := &acceptor{ln, make(chan net.Conn, 1)}
+				f := startOn(t, a, dial, nil)
+				busy, goOn := make(chan struct{}), make(chan struct{})
+				f.AddExtension(Extension{Incoming: func(m *Message) bool {
+					if m.Data == "1" {
+						close(busy)
+						<-goOn
+					}
+					return true
+				}})
+				page := f.ws().shake()
+				server := <-a.accepted
+				k := onlySocket(f)
+
+				page.say(`[{"channel":"/x","data":1,"clientId":"%"}]`)
+				receive(t, "the first publish", busy)
+				page.say(`[{"channel":"/x","data":2,"clientId":"%"}]`)
+				page.say(`[{"channel":"/x","data":"` + strings.Repeat("3", 20_000) + `","clientId":"%"}]`) // more than one read takes
+				if c.sendsCloseFrame {
+					page.NetConn().Write(wsframe.MaskedClose(wsframe.Normal))
+				}
+				page.NetConn().(testenv.Conn).SetLinger(0)
+				page.Close()
+				eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
+				f.deliver(page.id, 1, 10)
+				eventually(t, "a failed write", k.IsClosing)
+
+				if c.continuesElsewhere {
+					next := f.ws()
+					next.id = page.id
+					next.say(`[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
+					next.hear()
+				}
+				if testenv.Virtual(t) {
+					time.Sleep(2 * duplex.CloseGrace) // A slow backend must not cost the later publishes.
+				} else {
+					time.Sleep(resetInterval)
+				}
+				close(goOn)
+
+				eventually(t, "the socket's end", k.HasEnded)
+				if got := testutil.ToFloat64(f.stats.publishes); got != c.wantPublished {
+					t.Errorf("%v messages were published, want %v", got, c.wantPublished)
+				}
+			})
+		})
+	}
+}
+
+func onlySocket(f *fixture) *socket {
+	f.tb.Helper()
+	sockets := slices.Collect(maps.Keys(f.sockets()))
+	if len(sockets) != 1 {
+		f.tb.Fatalf("the comet has %d sockets, want 1", len(sockets))
+	}
+	return sockets[0]
 }
