@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/comet/internal/duplex"
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -182,6 +184,8 @@ func TestLastPublishesOfAResetWebSocket(t *testing.T) {
 				a := &acceptor{ln, make(chan net.Conn, 1)}
 				f := startOn(t, a, dial, nil)
 				busy, goOn := make(chan struct{}), make(chan struct{})
+				resume := sync.OnceFunc(func() { close(goOn) })
+				defer resume()
 				f.AddExtension(Extension{Incoming: func(m *Message) bool {
 					if m.Data == "1" {
 						close(busy)
@@ -193,10 +197,12 @@ func TestLastPublishesOfAResetWebSocket(t *testing.T) {
 				server := <-a.accepted
 				k := onlySocket(f)
 
-				page.say(`[{"channel":"/x","data":1,"clientId":"%"}]`)
+				frameOf := func(data string) []byte {
+					return wsframetest.Frame(wsframe.OpText, true, fmt.Appendf(nil, `[{"channel":"/x","data":%s,"clientId":%q}]`, data, page.id), true)
+				}
+				page.NetConn().Write(slices.Concat(frameOf("1"), frameOf("2")))
 				receive(t, "the first publish", busy)
-				page.say(`[{"channel":"/x","data":2,"clientId":"%"}]`)
-				page.say(`[{"channel":"/x","data":"` + strings.Repeat("3", 20_000) + `","clientId":"%"}]`) // more than one read takes
+				page.NetConn().Write(frameOf(`"` + strings.Repeat("3", 20_000) + `"`)) // This takes more than one read.
 				if c.sendsCloseFrame {
 					page.NetConn().Write(wsframe.MaskedClose(wsframe.Normal))
 				}
@@ -217,7 +223,7 @@ func TestLastPublishesOfAResetWebSocket(t *testing.T) {
 				} else {
 					time.Sleep(resetInterval)
 				}
-				close(goOn)
+				resume()
 
 				eventually(t, "the socket's end", k.HasEnded)
 				if got := testutil.ToFloat64(f.stats.publishes); got != c.wantPublished {

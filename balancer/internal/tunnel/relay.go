@@ -61,7 +61,7 @@ type relay struct {
 	down, up                  stream           // from comet to client, and back
 	cometFrames, clientFrames wsframe.Follower // track the frames read from down and up, respectively
 	cometUnwritable           bool             // the comet accepts no more data, so the client's is dropped
-	clientUnwritable          bool             // a write to the client has failed, so only its last bytes are still forwarded
+	clientUnwritable          bool             // the client accepts no more data, so the comet's is dropped
 	closing                   bool             // the graceful close requested by CloseGracefully has begun
 	cometWillClose            bool             // the comet has been asked by a ping to close, or has asked for the barrier
 	hasRequested              bool             // the comet has been sent a request to release the session
@@ -143,10 +143,6 @@ func (r *relay) start(begun Preamble) {
 // handleCloseRequests acts on CloseNow, CloseGracefully and Wake.
 func (r *relay) handleCloseRequests() {
 	defer panicguard.RecoverMarked(r.handlePanic)
-	if r.clientUnwritable {
-		r.forwardLastBytes()
-		return
-	}
 	r.applyPendingClose()
 }
 
@@ -159,12 +155,8 @@ func (r *relay) handlePanic(p *panicguard.Panic) {
 // handleEvents acts on the events of a side that is not closed.
 func (r *relay) handleEvents(s side, e eventloop.Events) {
 	defer panicguard.RecoverMarked(r.handlePanic)
-	switch {
-	case e&eventloop.Ended != 0, r.clientUnwritable && e&eventloop.Expired != 0:
+	if e&eventloop.Ended != 0 {
 		r.closeBoth()
-		return
-	case r.clientUnwritable:
-		r.forwardLastBytes()
 		return
 	}
 	in, out := &r.up, &r.down
@@ -287,6 +279,10 @@ func (r *relay) forwardToComet(p []byte) bool {
 // write writes p and buffers any unwritten part.
 func (r *relay) write(d *stream, p []byte) bool {
 	to := r.destination(d)
+	if d == &r.down && r.clientUnwritable {
+		r.noteUnwritten()
+		return true
+	}
 	if d == &r.up {
 		r.in += int64(len(p))
 	} else {
@@ -324,8 +320,8 @@ func (r *relay) flush(d *stream) bool {
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
 		return true
-	case err != nil:
-		return r.handleWriteError(d)
+	case err != nil && !r.handleWriteError(d):
+		return false
 	}
 	d.dropBacklog()
 	r.driver.setTimeout(to, 0)

@@ -96,12 +96,15 @@ func (r *relay) completeGracefulClose() { r.reason.CompareAndSwap(uint32(None), 
 // handleEOF is called when one side sends no more.
 func (r *relay) handleEOF(d *stream) bool {
 	switch {
-	case d == &r.up && r.clientUnwritable:
-		r.closeBoth()
-		return false
 	case d == &r.up:
 		r.isClientGone = true
 		r.giveUpOnClient()
+		// After a close frame, the comet does not look at how the connection ends.
+		if r.clientUnwritable && !r.clientFrames.Closed() && r.mustDenyDelivery(r.isCutOff) {
+			r.driver.close(cometSide, true)
+			r.closeBoth()
+			return false
+		}
 		return r.halfCloseComet()
 	case r.finalSent:
 		return r.closeIfBothEnded()
@@ -199,17 +202,22 @@ func (r *relay) closeIfBothEnded() bool {
 	return !r.finished
 }
 
-// handleWriteError is called when a write fails because the destination of d is gone.
+// handleWriteError is called when a write fails because the destination of d is gone. A read will notice that too, and what
+// that side has sent until then is still forwarded. A page that is left does not wait for replies, so that may be its last publishes.
 func (r *relay) handleWriteError(d *stream) bool {
-	if d == &r.down {
-		r.isClientGone = true
-		if r.isWritingLosable { // The kernel does not count the bytes that it has refused.
-			r.reportCutOff()
-		}
-		r.stopWritingToClient()
+	if d == &r.up {
+		r.cometUnwritable = true
+		d.dropBacklog()
+		return true
+	}
+	r.isClientGone = true
+	r.noteUnwritten()
+	if r.finalSent || r.cometUnwritable {
+		r.closeBoth()
 		return false
 	}
-	r.cometUnwritable = true // a read will notice that the comet is gone
+	r.giveUpOnClient()
+	r.clientUnwritable, r.cannotDetach = true, true
 	d.dropBacklog()
 	return true
 }

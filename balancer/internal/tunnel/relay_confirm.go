@@ -43,6 +43,14 @@ func (r *relay) noteWrite(d *stream, n int) {
 	}
 }
 
+// noteUnwritten is called when bytes for the client were refused or dropped. The kernel does not count those.
+func (r *relay) noteUnwritten() {
+	if r.isWritingLosable {
+		r.isWritingLosable = false
+		r.reportCutOff()
+	}
+}
+
 // lacksOnlyReplies reports whether the client's side has acknowledged the last message other than a reply.
 func (r *relay) lacksOnlyReplies() bool {
 	return !r.hasUnwritten() && r.tail.Covers(r.driver.unacknowledged(clientSide))

@@ -1,7 +1,10 @@
 package tunnel
 
 import (
+	"errors"
+	"io"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -10,53 +13,85 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 )
 
+// A page that is left does not wait for replies, so a write to it can fail before its last publishes have been forwarded.
+
+var someReply = wsframetest.Frame(1, true, []byte("reply"), false)
+
 func TestTunnelForwardsTheLastBytesOfAClientThatIsGone(t *testing.T) {
 	t.Parallel()
-	everyKind(t, func(t *testing.T, k kind) {
-		for name, isBehind := range map[string]bool{"it has read everything": false, "it is behind": true} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
+	last := slices.Concat(wsframetest.Frame(1, true, make([]byte, chunk.Size), true), wsframe.MaskedClose(wsframe.Normal))
+	// Each case returns what the comet has yet to read.
+	for name, prepare := range map[string]func(*manualTunnel) []byte{
+		"nobody is behind":     func(*manualTunnel) []byte { return nil },
+		"the client is behind": func(h *manualTunnel) []byte { h.fillBacklog(&h.l.down); return nil },
+		"the comet is behind":  func(h *manualTunnel) []byte { h.fillBacklog(&h.l.up); return muchMore },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			everyKind(t, func(t *testing.T, k kind) {
 				h := k.newManualTunnel(t, long)
-				if isBehind {
-					h.fillBacklog(&h.l.down)
-				}
-				last := slices.Concat(wsframetest.Frame(1, true, make([]byte, chunk.Size), true), wsframe.MaskedClose(wsframe.Normal))
+				h.l.owner.(*owner).releaseOrder = "release"
+				earlier := prepare(h)
 				h.do(func() {
 					h.clientSends(last)
 					h.failWriteToClient()
 				})
-				h.expectBytes(h.comet, last)
+				h.comet.Write(someReply) // If this stayed unread, the tunnel's close would discard what it has not sent yet.
+				h.expectBytes(h.comet, earlier, last)
+				h.expectEOF(h.comet)
+				h.comet.Close()
 				h.expectEnd(None)
 			})
-		}
-	})
+		})
+	}
 }
 
-func TestLastBytesWaitForTheCometOnlyBriefly(t *testing.T) {
+func TestMessageForAClientThatIsGoneCutsItOff(t *testing.T) {
+	t.Parallel()
+	for name, isReply := range map[string]bool{"message": false, "reply": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := plain.newManualTunnel(t, long)
+			o := h.l.owner.(*owner)
+			o.seesReplies.Store(true)
+			h.do(h.failWriteToClient)
+			h.expectEOF(h.comet)
+			o.seesReplies.Store(isReply)
+			h.comet.Write(someReply)
+			h.comet.Close()
+			h.expectEnd(None)
+			if got := h.isCutOff(); got == isReply {
+				t.Errorf("cut off: %v, want %v", got, !isReply)
+			}
+		})
+	}
+}
+
+// A comet that moves sessions would take an orderly end as proof that the client has everything.
+func TestCometIsResetIfAClientVanishesWhileBehind(t *testing.T) {
 	t.Parallel()
 	h := plain.newManualTunnel(t, long)
-	h.fillBacklog(&h.l.up)
+	h.l.owner.(*owner).releaseOrder = "release"
+	h.fillBacklog(&h.l.down)
 	h.do(h.failWriteToClient)
-	if h.finished() {
-		t.Fatal("the tunnel has ended with bytes that the comet could still take")
-	}
-	h.deliverTimeout(&h.l.client)
 	h.expectEnd(None)
+	if _, err := io.Copy(io.Discard, h.comet); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the comet's read has ended with %v, want a reset", err)
+	}
 }
 
 // failWriteToClient resets the client's connection, and writes until the tunnel notices. It runs in the loop.
 func (h *manualTunnel) failWriteToClient() {
 	ResetConn(h.wire.peer)
-	write := func() bool {
-		if h.l.down.backlog != nil {
-			return h.l.flush(&h.l.down)
-		}
-		return h.l.forward(&h.l.down, wsframetest.Frame(1, true, []byte("reply"), false))
-	}
-	for end := time.Now().Add(10 * time.Second); write(); {
-		if time.Now().After(end) {
+	for end := time.Now().Add(10 * time.Second); !h.l.isClientGone; {
+		switch {
+		case time.Now().After(end):
 			h.t.Error("writes to the client do not fail")
 			return
+		case h.l.down.backlog != nil:
+			h.l.flush(&h.l.down)
+		default:
+			h.l.forward(&h.l.down, someReply)
 		}
 	}
 }

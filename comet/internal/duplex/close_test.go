@@ -1,6 +1,7 @@
 package duplex
 
 import (
+	"io"
 	"net"
 	"testing"
 	"time"
@@ -70,4 +71,36 @@ func TestClientThatLeavesBeforeTheCloseFrameHasNotClosedInOrder(t *testing.T) {
 			t.Errorf("got %d ends, in order: %v; want one that is not in order", closes, o.HasClosedInOrder())
 		}
 	})
+}
+
+// unwritable is a connection whose writes fail when the test says so.
+type unwritable struct {
+	net.Conn
+	isReset bool
+	fail    chan struct{}
+}
+
+func (c *unwritable) Write([]byte) (int, error)       { <-c.fail; return 0, io.ErrClosedPipe }
+func (c *unwritable) WasReset() bool                  { return c.isReset }
+func (c *unwritable) OnHangup(func()) (cancel func()) { return func() {} }
+
+func TestInputIsHandledAfterAFailedWrite(t *testing.T) {
+	t.Parallel()
+	for name, isReset := range map[string]bool{"a reset sets no time limit": true, "another error sets one": false} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, o *fakeOwner, _ net.Conn) {
+				conn := &unwritable{Conn: o.conn, isReset: isReset, fail: make(chan struct{})}
+				o.conn, o.replySize = conn, replyLimit
+				o.StartReading([]byte("abcd"))
+				if handled, _ := o.state(); handled != "ab" {
+					t.Errorf("the frames %q are handled, want the reader to pause after \"ab\"", handled)
+				}
+				close(conn.fail)
+				time.Sleep(CloseGrace)
+				if handled, closes := o.state(); handled != "abcd" || (closes == 0) != isReset {
+					t.Errorf("got the frames %q and %d ends, want all frames, and an end only without a reset", handled, closes)
+				}
+			})
+		})
+	}
 }

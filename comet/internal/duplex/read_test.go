@@ -3,8 +3,10 @@ package duplex
 import (
 	"net"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A client that asks without listening is slowed down, not served without limit.
@@ -43,4 +45,22 @@ func TestDiscardedInputIsReadButNotHandled(t *testing.T) {
 			t.Errorf("got the frames %q and the error %v, want only the first frame", handled, err)
 		}
 	})
+}
+
+func TestReadAheadIsLimited(t *testing.T) {
+	t.Parallel()
+	for sent, want := range map[int]int{200 << 10: 200 << 10, 1 << 20: 256 << 10} {
+		testenv.Run(t, func(t *testing.T) {
+			o, client := open(t, time.Hour)
+			go func() {
+				client.Write(make([]byte, sent))
+				client.Close()
+			}()
+			if got := len(o.ReadAhead([]byte("rest"))) - len("rest"); got != want {
+				t.Errorf("of %d bytes, %d were read ahead, want %d", sent, got, want)
+			}
+			o.DiscardInput()
+			o.StartReading(nil)
+		})
+	}
 }
