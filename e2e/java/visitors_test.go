@@ -5,6 +5,7 @@ package java
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -47,6 +48,7 @@ type visitor struct {
 	streams   map[stream][]int64
 	latest    map[[2]string]int64 // by channel and user
 	tickets   []int64
+	troubles  []string // They explain a gap, because a Java server loses what it sends while a WebSocket breaks.
 }
 
 func (f *fleet) addVisitor() {
@@ -64,13 +66,14 @@ func (f *fleet) addVisitor() {
 	}
 	var c *client.Client
 	cfg.OnMessage = v.receive
+	cfg.OnBreak = func(err error) { v.noteTrouble("the connection", err) }
 	cfg.OnHandshake = func(client.Reply) {
 		v.mu.Lock()
 		v.session = c.ClientID()
 		v.mu.Unlock()
 		// If these fail, the session is lost or flows says so.
-		c.Subscribe(ctx, "/chat/room")
-		c.Publish(ctx, "/service/login", must(bayeux.JSON(note{User: v.name})))
+		v.noteTrouble("the subscribe", c.Subscribe(ctx, "/chat/room"))
+		v.noteTrouble("the login", c.Publish(ctx, "/service/login", must(bayeux.JSON(note{User: v.name}))))
 	}
 	c = must(client.New(cfg))
 	var running, talking sync.WaitGroup
@@ -96,12 +99,48 @@ func (v *visitor) talk(ctx context.Context, c *client.Client) {
 	n := note{User: v.name, Session: c.ClientID(), To: v.to, N: v.sent}
 	v.mu.Unlock()
 	data := must(bayeux.JSON(n))
-	if c.Publish(ctx, "/chat/room", data) == nil && c.ClientID() == n.Session {
+	err := c.Publish(ctx, "/chat/room", data)
+	if err == nil && c.ClientID() == n.Session {
 		v.mu.Lock()
 		v.confirmed[n.N] = true
 		v.mu.Unlock()
 	}
-	c.Publish(ctx, "/service/work", data)
+	v.noteTrouble(fmt.Sprint("chat message ", n.N), err)
+	v.noteTrouble(fmt.Sprint("service call ", n.N), c.Publish(ctx, "/service/work", data))
+}
+
+func (v *visitor) noteTrouble(what string, err error) {
+	if err == nil || errors.Is(err, client.ErrNoSession) {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.troubles = append(v.troubles, fmt.Sprintf("%s %s: %v", time.Now().Format("15:04:05.000"), what, err))
+}
+
+// checkChat returns an error if the visitor's chat lacks a confirmed message between two others, or a comet has changed its order.
+func (v *visitor) checkChat(confirmed map[string]map[int64]bool) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for s, got := range v.streams {
+		if s.channel != "/chat/room" {
+			continue
+		}
+		if s.isAtJavaServer() {
+			// Several of CometD's threads flush a WebSocket's queue, and one can overtake another before it writes.
+			got = slices.Sorted(slices.Values(got))
+		}
+		for i := 1; i < len(got); i++ {
+			isLost := false
+			for n := got[i-1] + 1; n < got[i]; n++ {
+				isLost = isLost || confirmed[s.user][n]
+			}
+			if isLost || got[i] < got[i-1] {
+				return fmt.Errorf("its session %s has got %d after %d from %s; its troubles: %q", s.at, got[i], got[i-1], s.user, v.troubles)
+			}
+		}
+	}
+	return nil
 }
 
 func (v *visitor) receive(m *bayeux.Message) {
@@ -221,19 +260,9 @@ func (f *fleet) dismiss() {
 			if len(slices.Compact(slices.Sorted(slices.Values(got)))) < len(got) {
 				f.t.Errorf("%s has got a message twice on %s: %v", v.name, s.channel, got)
 			}
-			if s.isAtJavaServer() {
-				// Several of CometD's threads flush a WebSocket's queue, and one can overtake another before it writes.
-				got = slices.Sorted(slices.Values(got))
-			}
-			for i := 1; i < len(got) && v.socket && s.channel == "/chat/room"; i++ {
-				lost := false
-				for n := got[i-1] + 1; n < got[i]; n++ {
-					lost = lost || confirmed[s.user][n]
-				}
-				if lost || got[i] < got[i-1] {
-					f.t.Errorf("%s has got %d after %d from %s", v.name, got[i], got[i-1], s.user)
-				}
-			}
+		}
+		if v.socket { // A message that was overtaken may still be on its way.
+			proc.Until(f.t, proc.Patience, v.name+" has the whole chat", func() error { return v.checkChat(confirmed) })
 		}
 	}
 	f.t.Logf("%d visitors have got %d messages and %d tickets", len(f.visitors), messages, len(tickets))
