@@ -99,8 +99,8 @@ func (r *relay) handleEOF(d *stream) bool {
 	case d == &r.up:
 		r.isClientGone = true
 		r.giveUpOnClient()
-		// After a close frame, the comet does not look at how the connection ends.
-		if r.clientUnwritable && !r.clientFrames.Closed() && r.mustDenyDelivery(r.isCutOff) {
+		hasCometGotClose := r.clientFrames.Closed() && !r.cometUnwritable // It then does not look at how the connection ends.
+		if r.clientUnwritable && !hasCometGotClose && r.mustDenyDelivery(r.isCutOff) {
 			r.driver.close(cometSide, true)
 			r.closeBoth()
 			return false
@@ -212,7 +212,9 @@ func (r *relay) handleWriteError(d *stream) bool {
 	}
 	r.isClientGone = true
 	r.noteUnwritten()
-	if r.finalSent || r.cometUnwritable {
+	// In a graceful close, the comet could take the client's close frame as proof that all its messages have arrived.
+	mayForwardRest := !r.closing && !r.finalSent && !r.cometUnwritable && r.held == nil
+	if !mayForwardRest {
 		r.closeBoth()
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
 // A page that is left does not wait for replies, so a write to it can fail before its last publishes have been forwarded.
@@ -68,17 +69,41 @@ func TestMessageForAClientThatIsGoneCutsItOff(t *testing.T) {
 }
 
 // A comet that moves sessions would take an orderly end as proof that the client has everything.
-func TestCometIsResetIfAClientVanishesWhileBehind(t *testing.T) {
+func TestCometIsResetIfAClientLeavesWhileBehind(t *testing.T) {
 	t.Parallel()
-	h := plain.newManualTunnel(t, long)
-	h.l.owner.(*owner).releaseOrder = "release"
-	h.fillBacklog(&h.l.down)
-	h.do(h.failWriteToClient)
-	h.expectEnd(None)
-	if _, err := io.Copy(io.Discard, h.comet); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("the comet's read has ended with %v, want a reset", err)
+	closeFrame := wsframe.MaskedClose(wsframe.Normal)
+	for name, leave := range map[string]func(*manualTunnel){
+		"without a close frame": func(*manualTunnel) {},
+		"during a move": func(h *manualTunnel) {
+			h.l.takeCometPing([]byte(movewire.BarrierPing))
+			h.clientSends(closeFrame)
+		},
+		"with bytes that are held back": func(h *manualTunnel) {
+			h.l.held = &heldBytes{Wait: endlessWait{}}
+			h.clientSends(closeFrame)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := plain.newManualTunnel(t, long)
+			h.l.owner.(*owner).releaseOrder = "release"
+			h.fillBacklog(&h.l.down)
+			h.do(func() {
+				leave(h)
+				h.failWriteToClient()
+			})
+			h.expectEnd(None)
+			if n, err := io.Copy(io.Discard, h.comet); n > 0 || !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("the comet has read %d bytes and then %v, want only a reset", n, err)
+			}
+		})
 	}
 }
+
+type endlessWait struct{}
+
+func (endlessWait) Review([]byte, bool) (Ruling, []byte) { return Stay, nil }
+func (endlessWait) Cancel()                              {}
 
 // failWriteToClient resets the client's connection, and writes until the tunnel notices. It runs in the loop.
 func (h *manualTunnel) failWriteToClient() {
