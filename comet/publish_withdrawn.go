@@ -11,7 +11,8 @@ import (
 // publishes on them, which would otherwise arrive after those of their clients' next sessions.
 //
 // A reset also follows when a client closes its WebSocket without reading the last replies, as a page does that is left.
-// That client has sent a close frame first, and its publishes count.
+// That client's input ends with its close frame, and its publishes count. If a balancer gives a comet up after it has
+// passed on a close frame, it adds a second one, so that the input does not end with the first.
 
 // resetInterval is how long a connection that was found intact is not checked again. The process may freeze at any
 // point, even between two messages of one request, and a balancer takes longer than this to give it up.
@@ -22,7 +23,7 @@ type inputEnding uint8
 
 const (
 	endingUnknown inputEnding = iota
-	endingInOrder             // with a close frame
+	endingInOrder             // with its first close frame
 	endingAbrupt
 )
 
@@ -51,7 +52,7 @@ func (x *exchange) wasReset() bool {
 	return false
 }
 
-// hasClientLeftInOrder reports whether the client's close frame follows the present frame, on a connection that was reset.
+// hasClientLeftInOrder reports whether the input of a connection that was reset ends with the client's close frame.
 // That does not count once the comet has closed the socket, as it does when the session continues on another one.
 func (k *socket) hasClientLeftInOrder() bool {
 	if k.HasCloseFrame() {
@@ -59,12 +60,19 @@ func (k *socket) hasClientLeftInOrder() bool {
 	}
 	if k.ending == endingUnknown {
 		k.rest = k.ReadAhead(k.rest)
-		var frames wsframe.Follower
-		frames.Feed(k.rest)
-		k.ending = endingAbrupt
-		if frames.Closed() {
-			k.ending = endingInOrder
-		}
+		k.ending = endingOf(k.rest)
 	}
 	return k.ending == endingInOrder
+}
+
+// endingOf takes all remaining input, from the start of a frame.
+func endingOf(input []byte) inputEnding {
+	var frames wsframe.Follower
+	for len(input) > 0 && !frames.Closed() {
+		input = input[frames.Next(input):]
+	}
+	if frames.Closed() && len(input) == 0 {
+		return endingInOrder
+	}
+	return endingAbrupt
 }

@@ -170,12 +170,14 @@ func TestResetWhileThePolicyDecides(t *testing.T) {
 func TestLastPublishesOfAResetWebSocket(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		sendsCloseFrame, continuesElsewhere bool
-		wantPublished                       float64
+		closeFrames        int
+		continuesElsewhere bool
+		wantPublished      float64
 	}{
-		"with a close frame":             {sendsCloseFrame: true, wantPublished: 3},
+		"with a close frame":             {closeFrames: 1, wantPublished: 3},
+		"a balancer has added another":   {closeFrames: 2},
 		"without one":                    {},
-		"its session is on a new socket": {sendsCloseFrame: true, continuesElsewhere: true},
+		"its session is on a new socket": {closeFrames: 1, continuesElsewhere: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -203,7 +205,7 @@ func TestLastPublishesOfAResetWebSocket(t *testing.T) {
 				page.NetConn().Write(slices.Concat(frameOf("1"), frameOf("2")))
 				receive(t, "the first publish", busy)
 				page.NetConn().Write(frameOf(`"` + strings.Repeat("3", 20_000) + `"`)) // This takes more than one read.
-				if c.sendsCloseFrame {
+				for range c.closeFrames {
 					page.NetConn().Write(wsframe.MaskedClose(wsframe.Normal))
 				}
 				page.NetConn().(testenv.Conn).SetLinger(0)

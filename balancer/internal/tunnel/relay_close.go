@@ -176,6 +176,12 @@ func (r *relay) endClientStream() bool {
 
 // closeComet closes the comet's side, and drops what it has not accepted.
 func (r *relay) closeComet() {
+	hasSentClose := (r.clientFrames.Closed() || r.late != nil) && r.up.backlog == nil && !r.cometUnwritable
+	if hasSentClose && r.closeReason().isCometLost() {
+		// Without a second close frame, a comet that is only frozen would take the reset for that of a page which was left,
+		// and would deliver the waiting publishes after those of the client's next session.
+		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.Restart)) // This fails if the comet is really gone.
+	}
 	r.driver.close(cometSide, r.closeReason().isCometLost() || r.mustDenyDelivery(r.down.backlog != nil))
 	r.cometUnwritable, r.down.atEOF = true, true
 	r.up.dropBacklog()

@@ -100,6 +100,27 @@ func TestCometIsResetIfAClientLeavesWhileBehind(t *testing.T) {
 	}
 }
 
+func TestLostCometGetsASecondCloseFrame(t *testing.T) {
+	t.Parallel()
+	for name, sendClose := range map[string]func(*manualTunnel){
+		"after the client's":   func(h *manualTunnel) { h.client.Write(wsframe.MaskedClose(wsframe.GoingAway)) },
+		"after the balancer's": func(h *manualTunnel) { h.l.CloseGracefully(Stopping) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := plain.newManualTunnel(t, long)
+			sendClose(h)
+			expectCloseFrame(t, h.comet, Stopping)
+			h.l.CloseNow(CometDown)
+			rest, err := io.ReadAll(h.comet)
+			var frames wsframe.Follower
+			if frames.Feed(rest); !frames.Closed() || !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("the comet has read % x and then %v, want a close frame and a reset", rest, err)
+			}
+		})
+	}
+}
+
 type endlessWait struct{}
 
 func (endlessWait) Review([]byte, bool) (Ruling, []byte) { return Stay, nil }
