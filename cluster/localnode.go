@@ -70,7 +70,6 @@ func (l *localNode) takeMeta() []byte {
 	l.announced = l.current
 	l.detailsChanged = false
 	n := l.node
-	n.Receives = l.receiver != nil
 	n.State, n.Load, n.Store = l.current.state, l.current.load, l.store
 	n.Standing, n.Links, n.Inbound = l.links.standing, l.links.links, l.links.inbound
 	l.mu.Unlock()

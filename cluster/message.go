@@ -14,7 +14,7 @@ const MaxMessage = 2 << 20
 // Tag returns the tag of this incarnation.
 func (c *Cluster) Tag() string { return c.cfg.Tag }
 
-// Receive sets the function that gets what other nodes [Cluster.Send] to this one, and announces [Node.Receives].
+// Receive sets the function that gets what other nodes [Cluster.Send] to this one.
 // It is called from several goroutines, and must neither block nor keep the message. On a balancer's node, package
 // balancer sets it.
 func (c *Cluster) Receive(handle func(message []byte)) { c.local.setReceiver(handle) }

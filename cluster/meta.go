@@ -53,7 +53,7 @@ func encodeMeta(n Node) []byte {
 		b = appendField(b, fieldLinks, binary.AppendUvarint(nil, uint64(max(n.Links, 0))))
 		b = appendField(b, fieldInbound, binary.AppendUvarint(nil, uint64(max(n.Inbound, 0))))
 	}
-	if n.Receives {
+	if n.Role == RoleBalancer { // Balancers of 0.10.0 send their reports only to a node with this field.
 		b = appendField(b, fieldReceives, nil)
 	}
 	if len(b) > metaMax {
@@ -116,8 +116,6 @@ func (n *Node) setField(id byte, value []byte) error {
 		n.Role = Role(value)
 	case fieldURL:
 		n.URL = string(value)
-	case fieldReceives:
-		n.Receives = true
 	case fieldMoveKey:
 		n.MoveKey = printableWord(string(value))
 	case fieldVersion:

@@ -121,9 +121,6 @@ type Node struct {
 	// MoveKey is empty unless the node takes part in moves of sessions; see [Config.MoveKey]. Do not show it to anybody.
 	MoveKey string `json:"-"`
 
-	// Receives reports whether the node takes messages; see [Cluster.Receive].
-	Receives bool
-
 	// Started is when the incarnation was created, by the node's own clock.
 	Started time.Time
 }

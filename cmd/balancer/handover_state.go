@@ -47,8 +47,6 @@ func (s *stateTransfer) startReading(from *handover.Predecessor) {
 	pipe, err := from.OpenState()
 	if err != nil {
 		warn(err)
-	}
-	if pipe == nil {
 		return
 	}
 	s.behind.Store(true)

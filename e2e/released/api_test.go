@@ -30,7 +30,7 @@ var promised = regexp.MustCompile(`^(bayeux|comet|cluster/oort/(seti|object))[/.
 // isPromised reports whether a line of the list is about such a name.
 func isPromised(line string) bool {
 	name := strings.NewReplacer("(*", "", ")", "").Replace(strings.Fields(line)[1])
-	return promised.MatchString(name) && !strings.HasPrefix(name, "comet/store/engine.") // It is public only in 0.9.3.
+	return promised.MatchString(name)
 }
 
 // A program that uses everything on the list, with the types that stand there, still compiles. So aliases and moves

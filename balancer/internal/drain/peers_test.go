@@ -11,7 +11,7 @@ import (
 )
 
 func withPeer(f *fixture) {
-	peer := cluster.Node{Name: "peer", Tag: "peer", Role: cluster.RoleBalancer, State: cluster.Up, Receives: true}
+	peer := cluster.Node{Name: "peer", Tag: "peer", Role: cluster.RoleBalancer, State: cluster.Up}
 	f.gossip.view.Nodes = append(f.gossip.view.Nodes, peer)
 }
 

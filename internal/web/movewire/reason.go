@@ -26,7 +26,7 @@ const (
 var explanations = map[Reason]string{
 	Continued:    "the session continued on another comet",
 	NoBalancer:   "the client does not connect through a balancer that is in the gossip",
-	MixedCluster: "the cluster has a server or balancer that does not take part in moves",
+	MixedCluster: "the cluster has a server that does not take part in moves",
 	NoComet:      "no other comet could take the session",
 	Unsupported:  "this kind of session cannot move",
 	Busy:         "the session's calls or subscribes did not finish in time",

@@ -19,7 +19,7 @@
 //	O  {"version":1,"sockets":[{"name":"listen","addr":"127.0.0.1:8080"}],"gossip":"10.0.0.1:7946"}
 //	   with the descriptors of the sockets, in their order (SCM_RIGHTS); "tickets" may
 //	   follow, the keys of its TLS session tickets in base64
-//	N  state      only if the greeting of O has "state":true
+//	N  state
 //	O  state      with the descriptor of a pipe, to which O writes its state until it exits
 //	N  yield      O must leave the gossip, since the two cannot share its address
 //	O  yielded

@@ -38,7 +38,7 @@ type Offer struct {
 	LeaveGossip, RejoinGossip func(context.Context) error
 	// TicketKeys returns the keys of this process's TLS session tickets. Nil: there are none.
 	TicketKeys func() [][32]byte
-	// State, if set, gets a pipe to the next process. It must not block, and has to close the pipe in the end.
+	// State gets a pipe to the next process. It must not block, and has to close the pipe in the end.
 	State func(pipe *os.File)
 	// Listening, if set, is called once the next process can reach Path.
 	Listening func()
@@ -113,7 +113,7 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 		case said == lineReady:
 			_ = l.writeLine(lineTaken) // the new process serves whether or not it gets this
 			return true, nil
-		case said == lineState && o.State != nil && !sentState:
+		case said == lineState && !sentState:
 			sentState = true
 			if err := o.sendStatePipe(l); err != nil {
 				return false, err
@@ -135,7 +135,7 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 // sendSockets sends the hello with the listeners' own descriptors. The nested Control calls keep them open until
 // it has been sent.
 func (o *Offer) sendSockets(l *lineConn) error {
-	h := hello{Version: version, Gossip: o.Gossip, State: o.State != nil}
+	h := hello{Version: version, Gossip: o.Gossip, State: true}
 	if o.TicketKeys != nil {
 		for _, key := range o.TicketKeys() {
 			h.Tickets = append(h.Tickets, key[:])

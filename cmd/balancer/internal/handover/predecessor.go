@@ -19,11 +19,10 @@ var ErrNotReadyInTime = errors.New("handover: this process was not ready in time
 // Predecessor is the process that gives its sockets away. Its methods are for one
 // goroutine at a time.
 type Predecessor struct {
-	line     lineConn
-	sockets  []socketLine // describes line.files, in the same order
-	gossip   string
-	tickets  [][]byte
-	hasState bool
+	line    lineConn
+	sockets []socketLine // describes line.files, in the same order
+	gossip  string
+	tickets [][]byte
 }
 
 // Request requests the sockets of the process that offers them at path. It returns nil, nil if there is no such
@@ -72,7 +71,7 @@ func (p *Predecessor) exchangeHellos() error {
 	if len(h.Sockets) != len(p.line.files) {
 		return fmt.Errorf("received %[2]d of %[1]d announced sockets", len(h.Sockets), len(p.line.files))
 	}
-	p.sockets, p.gossip, p.tickets, p.hasState = h.Sockets, h.Gossip, h.Tickets, h.State
+	p.sockets, p.gossip, p.tickets = h.Sockets, h.Gossip, h.Tickets
 	return nil
 }
 

@@ -23,11 +23,8 @@ func (o *Offer) sendStatePipe(l *lineConn) error {
 	return errors.Join(err, sending)
 }
 
-// OpenState returns the pipe to which the old process writes its state, or nil if it offers none. The caller closes it.
+// OpenState returns the pipe to which the old process writes its state. The caller closes it.
 func (p *Predecessor) OpenState() (*os.File, error) {
-	if !p.hasState {
-		return nil, nil
-	}
 	if err := p.sendAndExpect(lineState, lineState); err != nil {
 		return nil, fmt.Errorf("handover: state: %w", err)
 	}

@@ -32,16 +32,3 @@ func TestStatePipeOutlastsTheHandover(t *testing.T) {
 		t.Errorf("read %q, %v", text, err)
 	}
 }
-
-// An earlier release would end the handover at a line that it does not know.
-func TestStateIsNotAskedForUnlessOffered(t *testing.T) {
-	path := testenv.SocketPath(t)
-	offering(t, path, 0)
-	p := ask(t, path)
-	if pipe, err := p.OpenState(); pipe != nil || err != nil {
-		t.Errorf("%v, %v", pipe, err)
-	}
-	if err := p.Ready(); err != nil {
-		t.Error(err)
-	}
-}
