@@ -113,6 +113,6 @@ quick() {
 		run_stage simulations "${stages[simulations]}"
 	fi
 	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -E '\.go$|^testdata/released/|^CHANGELOG\.md$' >/dev/null; then
-		run_stage released "${stages[released]}"
+		run_stage released "${stages[released]} -skip RollingUpgrade" # that test needs the machine to itself
 	fi
 }

@@ -59,7 +59,6 @@ func TestStoreBackupCheckAndRestore(t *testing.T) {
 		"only --replace deletes":                         {"store-restore", dir, file},
 		"also give its FILE":                             {"store-restore", dir},
 		"like nats://host:4222":                          {"store-restore", "127.0.0.1:4222", file},
-		"needs a file":                                   {"store-backup", dir, "-"},
 		"not the directory of a store":                   {"store-backup", restored, file},
 	} {
 		if c := finish(t, args...); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
@@ -81,14 +80,46 @@ func TestStoreMove(t *testing.T) {
 	node.says(node.stderr, `"msg":"listening"`)
 	mustPrint(t, "without --store-dir:\n\n    --store nats://"+addr+"\n", "store-move", dir, "nats://"+addr)
 	mustPrint(t, `"setting":"store","value":"nats://CREDENTIALS@`+addr+`"`, "store-move", "--json", dir, "nats://u:s3cret@"+addr)
+	mustPrint(t, "The old store, "+dir+", still holds the messages", "store-move", dir, "nats://"+addr)
+	m.says(m.stderr, "this comet follows it")
+	mustReplayOneMessage(t, "--store", "nats://"+addr)
+
+	node.stop()
+	m.until("the new store is gone", func() bool { return m.metric("halley_comet_store_up") == "0" })
+	mustPrint(t, `{"messages":1}`, "store-restore", "--json", "--replace", dir)
+	m.until("the old store is open", func() bool { return m.metric("halley_comet_store_up") == "1" })
+}
+
+func TestCometThatCannotFollowAMoveSaysSo(t *testing.T) {
+	t.Parallel()
+	m, dir := serveOneMessage(t)
+	mustPrint(t, "--store-dir ", "store-move", dir, t.TempDir())
 	m.until("/readyz says that the log has moved", func() bool {
 		status, body := m.get("/readyz")
 		return status == http.StatusOK && strings.Contains(body, "the log has moved")
 	})
-	mustReplayOneMessage(t, "--store", "nats://"+addr)
+}
 
-	mustPrint(t, `{"messages":1}`, "store-restore", "--json", "--replace", dir)
-	m.until("the old store is open", func() bool { return m.metric("halley_comet_store_up") == "1" })
+func TestBackupOfAStoppedDirectory(t *testing.T) {
+	t.Parallel()
+	m, dir := serveOneMessage(t)
+	m.stop()
+	file, nodeFile := filepath.Join(t.TempDir(), "backup"), filepath.Join(dir, "halley-node")
+	before := valueOf(os.Stat(dir)).ModTime() // a node would add its socket
+	mustPrint(t, "messages:   1\n", "store-backup", dir, file)
+	if after := valueOf(os.Stat(dir)).ModTime(); !after.Equal(before) {
+		t.Errorf("the directory was changed at %v", after)
+	}
+
+	if err := os.WriteFile(nodeFile, []byte("node a of a, b, c\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if c := finish(t, "store-backup", dir, file); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), "is not replaced") {
+		t.Errorf("one of three nodes over an earlier backup: got the status %d and %q", c.wait(), c.stderr)
+	}
+	if c := finish(t, "store-backup", dir, file+"2"); c.wait() != cli.ExitDone || !strings.Contains(c.stderr.String(), "only the other nodes have") {
+		t.Errorf("one of three nodes into a new file: got the status %d and %q", c.wait(), c.stderr)
+	}
 }
 
 func TestInterruptedRestoreFails(t *testing.T) {

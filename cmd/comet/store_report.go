@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -16,7 +17,9 @@ import (
 type storeReport struct {
 	asJSON bool
 	call   cli.Call
-	shown  time.Time // when the line of progress was drawn, or zero if there is none
+
+	mu    sync.Mutex // an interrupted command may leave a step running
+	shown time.Time  // when the line of progress was drawn, or zero if there is none; guarded by mu
 }
 
 func declareStoreReport(s *cli.Settings) *storeReport {
@@ -30,6 +33,8 @@ const clearLine = "\r\x1b[K"
 
 // progress keeps one line up to date, if the standard error is a terminal.
 func (r *storeReport) progress(step string, done, total uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	terminal := cli.Unescaped(r.call.Stderr)
 	if time.Since(r.shown) < 200*time.Millisecond || !cli.IsTerminal(terminal) {
 		return
@@ -42,9 +47,26 @@ func (r *storeReport) progress(step string, done, total uint64) {
 }
 
 func (r *storeReport) endProgress() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if !r.shown.IsZero() {
 		r.shown = time.Time{}
 		_, _ = io.WriteString(cli.Unescaped(r.call.Stderr), clearLine)
+	}
+}
+
+// notify prints a sentence at once, on the standard error.
+func (r *storeReport) notify(sentence string) {
+	r.endProgress()
+	_, _ = fmt.Fprintln(r.call.Stderr, sentence) // the result does not depend on it
+}
+
+// leaveStdout is for a command that writes a backup there. The result then goes to the standard error, if somebody is
+// watching or has asked for JSON. A scheduler would take other output there for an error.
+func (r *storeReport) leaveStdout() {
+	r.call.Stdout = io.Discard
+	if r.asJSON || cli.IsTerminal(cli.Unescaped(r.call.Stderr)) {
+		r.call.Stdout = r.call.Stderr
 	}
 }
 
@@ -70,14 +92,10 @@ func describeLog(s backup.Summary) string {
 	}
 	age, size := "none", "none"
 	if s.MaxAgeSeconds > 0 {
-		age = units.FormatDuration(maxAgeOf(s))
+		age = units.FormatDuration(time.Duration(s.MaxAgeSeconds * float64(time.Second)))
 	}
 	if s.MaxBytes > 0 {
 		size = units.FormatBytes(int(s.MaxBytes))
 	}
 	return strings.Join(append(rows, "limits:     store-max-age "+age+", store-max-bytes "+size, "channels:   "+strings.Join(s.Channels, ", ")), "\n")
-}
-
-func maxAgeOf(s backup.Summary) time.Duration {
-	return time.Duration(s.MaxAgeSeconds * float64(time.Second))
 }

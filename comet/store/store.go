@@ -37,6 +37,8 @@ type Span struct {
 	// Start is the oldest position that can be continued: all records after it are kept. End is the position of the newest
 	// record. In an empty log they are equal. Both are positive.
 	Start, End uint64
+	// Skipped is by how much End lies above the newest record, if the positions have jumped since that was stored.
+	Skipped uint64
 }
 
 // Query asks for records.
@@ -77,6 +79,9 @@ func (e *LostError) Unwrap() error { return ErrExpired }
 // ErrRefused means that the store has certainly not kept a message, and that trying again would not help: the message
 // is too large, say. After any other error of Append, the message may or may not have been kept.
 var ErrRefused = errors.New("the store refused the message")
+
+// ErrMoved means that the log continues in another store, which this one cannot reach with its present configuration.
+var ErrMoved = errors.New("the log has moved, so use the new store")
 
 // Store is a log that several comets append to and read. It is cut only at its old end. All methods may be called from
 // many goroutines, also while the store is away, and return when their context ends.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -27,7 +28,8 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// Between its faults, a store of one node moves to three, is backed up, and is restored. Only the restore may cause a gap.
+// Between its faults, a store of one node moves to three under its comets, is backed up, and is restored while a node dies.
+// Only the restore may cause a gap.
 func TestSeedsWithStoreCommands(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+4; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -57,11 +59,11 @@ func playStoreCommands(s *site, l *ledger, devices []device, random *rand.Rand) 
 		backups.Wait()
 	}
 	playWithBackups(true)
-	o.moveToThreeNodes()
+	o.moveToThreeNodes(func() { faults += newPlan(s, l, devices, random, 5*time.Second, false).play() })
 	playWithBackups(false)
 	restore := o.backUpThroughAnElection()
 	faults += newPlan(s, l, devices, random, 5*time.Second, false).play()
-	o.restore(restore)
+	o.restoreThroughADeath(restore, pick(random, o.nodes))
 	playWithBackups(false)
 	return faults
 }
@@ -110,10 +112,17 @@ func (o operator) backUp(urls string) (judge.Restore, error) {
 	return judge.Restore{BackupBegan: began, LastPosition: s.LastPosition}, err
 }
 
-func (o operator) moveToThreeNodes() {
+// moveToThreeNodes gives the comets the new setting only when they have followed the log, and meanwhile has returned.
+func (o operator) moveToThreeNodes(meanwhile func()) {
 	old := o.urls()
 	o.startStore(3)
 	o.repeat("store-move", old, o.urls())
+	for _, m := range o.comets {
+		proc.Until(o.t, *patience, m.name+" follows the log", func() error {
+			return postMessage(o.t.Context(), o.site, o.ledger, m.addr, channels[0], o.ledger.beginPublish("moved"))
+		})
+	}
+	meanwhile()
 	for _, m := range o.comets {
 		m.storeFlags = o.storeFlags(m)
 		m.kill()
@@ -168,10 +177,33 @@ func (o operator) findLeader() (leader *server) {
 	return leader
 }
 
-func (o operator) restore(r judge.Restore) {
+// restoreThroughADeath kills a node when the old log is gone. It returns only after the other two have the backup.
+func (o operator) restoreThroughADeath(r judge.Restore, victim *server) {
+	o.findLeader()
 	r.Began = time.Now()
 	r.NextPosition = uint64(r.Began.UnixMicro())
+	restored := make(chan struct{})
+	var killing sync.WaitGroup
+	killing.Go(func() {
+		for pace := time.Tick(10 * time.Millisecond); ; {
+			select {
+			case <-restored:
+				o.t.Errorf("%s has not been killed during the restore", victim)
+				return
+			case <-o.t.Context().Done():
+				return
+			case <-pace:
+			}
+			if _, err := os.Stat(filepath.Join(victim.dir, "jetstream/$G/streams/halley-default")); err != nil {
+				victim.kill()
+				return
+			}
+		}
+	})
 	o.repeat("store-restore", "--replace", o.urls(), o.file)
 	r.Ended = time.Now()
 	o.ledger.noteRestore(r)
+	close(restored)
+	killing.Wait()
+	victim.start()
 }

@@ -53,6 +53,7 @@ type server struct {
 	name, addr string
 	launch     func() *proc.Process
 	process    *proc.Process
+	dir        string       // of a node of the store
 	storeFlags []string     // of a comet
 	front      []*cut.Proxy // from those whom it serves
 	back       []*cut.Proxy // to and from the nodes of the store; of the balancer, to the comets
@@ -92,7 +93,7 @@ func (s *site) startStore(size int) {
 	ports := map[*server]string{}
 	s.nodes = nil
 	for i := range size {
-		n := &server{name: fmt.Sprint("store", i+1, "of", size), addr: testenv.Addr(s.t)}
+		n := &server{name: fmt.Sprint("store", i+1, "of", size), addr: testenv.Addr(s.t), dir: s.t.TempDir()}
 		s.nodes, ports[n] = append(s.nodes, n), testenv.Port(s.t)
 	}
 	for _, n := range s.nodes {
@@ -109,7 +110,7 @@ func (s *site) startStore(size int) {
 			list = nil
 		}
 		spec := proc.Spec{Name: n.name, Path: proc.Program(s.t, "comet"), Env: s.Env(), Args: []string{
-			"store", "--listen", n.addr, "--store-dir", s.t.TempDir(), "--name", n.name, "--store-nodes", strings.Join(list, ","),
+			"store", "--listen", n.addr, "--store-dir", n.dir, "--name", n.name, "--store-nodes", strings.Join(list, ","),
 		}}
 		n.launch = func() *proc.Process { return proc.Start(s.t, spec) }
 		n.start()

@@ -42,6 +42,7 @@ func TestCompose(t *testing.T) {
 		p.checkPage(t)
 	})
 	t.Run("store", p.checkStore)
+	t.Run("backup", p.checkBackup)
 	t.Run("names", p.checkNames)
 	p.checkChaos()
 

@@ -23,6 +23,23 @@ func (p *project) checkStore(t *testing.T) {
 	p.allHealthy()
 }
 
+// checkBackup runs the manual's two commands. The store's container has no shell, and can write only to its volume.
+func (p *project) checkBackup(t *testing.T) {
+	root, err := proc.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := func(name string) string {
+		line := findInFile(t, root+"/docs/reference/compose.md", `(?m)^    (docker compose .* `+name+` .*)$`)
+		return strings.Replace(line, "docker compose", strings.Join(p.words, " "), 1)
+	}
+	p.shell(command("store-backup"))
+	if out := p.shell(command("store-restore")); !strings.Contains(out, "The backup is restored") {
+		t.Errorf("the restore has printed %q", out)
+	}
+	p.checkKeptLine(t, p.URL())
+}
+
 func (p *project) publishLine(t *testing.T) {
 	t.Helper()
 	c := wire.New(t, p.URL())

@@ -11,7 +11,9 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/store/backup"
 	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -63,7 +65,7 @@ func withStore(tb testing.TB, kind, dir string, restored bool, use func(store.St
 	cfg := jetstream.DefaultConfig()
 	defer servers[kind](tb, dir, &cfg)()
 	if restored {
-		_, err := jetstream.MarkRestored(tb.Context(), cfg)
+		_, err := backup.MarkRestored(tb.Context(), natslog.Address{URLs: cfg.URLs, Engine: cfg.Engine, Secrets: cfg.Secrets}, false, func(string, uint64, uint64) {})
 		must(tb, err)
 	}
 	s, err := jetstream.New(cfg)

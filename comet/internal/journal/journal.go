@@ -91,6 +91,16 @@ func (j *Journal) Now(name string) uint64 {
 // Delivered is the position up to which Deliver has returned.
 func (j *Journal) Delivered() uint64 { return j.delivered.Load() }
 
+// BeforeSkip returns the position of the newest record in place of one that the log has skipped since, and any other as it is.
+// Until the next record, the head of a comet that has started after the skip is above that of one that has started before,
+// although both have read the same.
+func (j *Journal) BeforeSkip(position uint64) uint64 {
+	if span, _ := j.Status(); position <= span.End {
+		return min(position, span.End-span.Skipped)
+	}
+	return position
+}
+
 // Status returns what the store held when it last answered, and an error if it is away.
 func (j *Journal) Status() (store.Span, error) {
 	j.mu.RLock()

@@ -96,10 +96,10 @@ func (m *Mover) storeHead(offer *Offer) uint64 {
 	if offer.Store == nil {
 		return 0
 	}
-	return m.cfg.Journal.Head()
+	return m.cfg.Journal.BeforeSkip(m.cfg.Journal.Head())
 }
 
 // hasDeliveredFromStore reports whether all entries up to a position have been fanned out.
 func (m *Mover) hasDeliveredFromStore(position uint64) bool {
-	return position == 0 || (m.cfg.Journal != nil && m.cfg.Journal.Delivered() >= position)
+	return position == 0 || (m.cfg.Journal != nil && m.cfg.Journal.Delivered() >= m.cfg.Journal.BeforeSkip(position))
 }

@@ -282,7 +282,7 @@ func TestOwnNATSWithAHole(t *testing.T) {
 	cfg := remote("nats://" + ownNATS(t, &server.Options{}))
 	s, err := New(cfg)
 	check(t, err)
-	conn, err := s.dial(t.Context(), 0)
+	conn, err := s.dial(t.Context(), s.cfg.address(), 0)
 	check(t, err)
 	defer conn.Close()
 	api, err := js.New(conn, js.WithDefaultTimeout(storetest.Patience))

@@ -105,7 +105,7 @@ func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
 	f.view, f.at, f.position = info.view, at, all.PositionAfter(at) // the log keeps only so many jumps without records
 	for f.at < span.End {
 		q := store.Query{After: f.at, Channel: allChannels, MaxRecords: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
-		page, err := f.store.readPage(ctx, conn, info.StreamInfo, q, f.store.names.Log+">", span.End)
+		page, err := f.store.readPage(ctx, conn, info.StreamInfo, q, f.store.names.AllSubjects(), span.End)
 		if err := cmp.Or(err, f.store.checkView(ctx, conn, f.view)); err != nil {
 			return err
 		}

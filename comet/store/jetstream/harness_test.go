@@ -71,7 +71,7 @@ func open(t testing.TB, cfg Config) *Store {
 func operator(t testing.TB, s *Store) (*nats.Conn, js.JetStream) {
 	t.Helper()
 	storetest.Span(t, s)
-	conn, err := s.dial(t.Context(), 0)
+	conn, err := s.dial(t.Context(), s.cfg.address(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

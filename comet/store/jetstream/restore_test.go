@@ -7,10 +7,16 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/backup"
 	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
+
+// markRestored does what comet store-restore does without a file.
+func markRestored(t *testing.T, cfg Config) (uint64, error) {
+	return backup.MarkRestored(t.Context(), cfg.address(), false, func(string, uint64, uint64) {})
+}
 
 // withStore runs a node on a directory for the time of a call.
 func withStore(t *testing.T, dir string, restored bool, use func(*Store)) {
@@ -19,7 +25,7 @@ func withStore(t *testing.T, dir string, restored bool, use func(*Store)) {
 	cfg := DefaultConfig()
 	cfg.Engine = e
 	if restored {
-		must(MarkRestored(t.Context(), cfg))
+		must(markRestored(t, cfg))
 	}
 	s := must(New(cfg))
 	defer background(t, s.Run)()
@@ -35,13 +41,13 @@ func TestRestoredLogIssuesNoPositionTwice(t *testing.T) {
 		kept = append(kept, storetest.Append(t, s, "/a", "first"))
 	})
 	for round := range 2 {
-		backup := t.TempDir()
-		if err := os.CopyFS(backup, os.DirFS(dir)); err != nil {
+		copied := t.TempDir()
+		if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 			t.Fatal(err)
 		}
 		var lost store.Record
 		withStore(t, dir, false, func(s *Store) { lost = storetest.Append(t, s, "/a", "lost") })
-		dir = backup
+		dir = copied
 		withStore(t, dir, true, func(s *Store) {
 			span := storetest.Span(t, s)
 			if since := must(s.Declare(t.Context(), []string{"/a"})).Since("/a"); since != span.End || since <= lost.Position {
@@ -67,14 +73,14 @@ func TestRestoredLogIssuesNoPositionTwice(t *testing.T) {
 func TestLogInUseIsNotMarkedAsRestored(t *testing.T) {
 	t.Parallel()
 	cfg := embedded(t)
-	if _, err := MarkRestored(t.Context(), cfg); err == nil {
+	if _, err := markRestored(t, cfg); err == nil {
 		t.Error("a store without a log was accepted")
 	}
 	s := open(t, cfg)
 	conn, _ := operator(t, s)
 	s.names.AnnounceUse(conn) // on a slow machine, s may be between two connections
 	must(conn.RTT())
-	if _, err := MarkRestored(t.Context(), cfg); !errors.Is(err, natslog.ErrInUse) {
+	if _, err := markRestored(t, cfg); !errors.Is(err, natslog.ErrInUse) {
 		t.Errorf("MarkRestored: %v", err)
 	}
 }

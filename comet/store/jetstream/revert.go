@@ -25,7 +25,7 @@ func (s *Store) noteIssued(position uint64) {
 	}
 }
 
-// markReverted does what [MarkRestored] does, for a log that lacks the position formerEnd. Without the mark, clients
+// markReverted does what comet store-restore does, for a log that lacks the position formerEnd. Without the mark, clients
 // would not be told of the lost records, and new ones could get positions that clients have passed already.
 func (s *Store) markReverted(ctx context.Context, conn *nats.Conn, reverted store.Span, formerEnd uint64) error {
 	isMarkedByOther := false

@@ -3,27 +3,52 @@ package backup
 import (
 	"context"
 	"errors"
+	"io"
 
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// Save writes a backup of a log that may be in use. It has all that was confirmed before the call, and has not expired.
-func Save(ctx context.Context, from natslog.Address, path string, progress Progress) (Summary, error) {
-	l, err := connect(ctx, from, progress)
+// Source is a log that can be backed up: one that a store serves, or one in a stopped node's directory.
+type Source interface {
+	// copyTo passes the log to write, which may be called again after it has failed with errOvertaken.
+	copyTo(ctx context.Context, progress Progress, write func(contents) (Summary, error)) (Summary, error)
+}
+
+// Running is the log of a store that may be in use. Its backup has all that was confirmed before, and has not expired.
+type Running natslog.Address
+
+func (r Running) copyTo(ctx context.Context, progress Progress, write func(contents) (Summary, error)) (Summary, error) {
+	l, err := connect(ctx, natslog.Address(r), progress)
 	if err != nil {
 		return Summary{}, err
 	}
 	defer l.close()
-	return l.save(ctx, path, func(info *js.StreamInfo) error { return natslog.CheckOpen(info.Config) })
+	return l.copyTo(ctx, func(info *js.StreamInfo) error { return natslog.CheckOpen(info.Config) }, write)
+}
+
+// Save writes a backup into a file. An earlier backup there is replaced only by a whole one.
+func Save(ctx context.Context, from Source, path string, progress Progress) (Summary, error) {
+	return from.copyTo(ctx, progress, func(c contents) (Summary, error) { return writeFile(path, c, progress) })
+}
+
+// Send writes a backup into a stream. What a failure leaves there lacks its checksum, so no restore takes it.
+func Send(ctx context.Context, from Source, to io.Writer, progress Progress) (Summary, error) {
+	return from.copyTo(ctx, progress, func(c contents) (Summary, error) {
+		t, err := encode(to, c, progress)
+		if errors.Is(err, errOvertaken) {
+			return Summary{}, errors.New(err.Error() + ", and a stream cannot begin again; repeat the backup, or write it to a file")
+		}
+		return c.summary(t), err
+	})
 }
 
 // maxSaves is how often a backup begins, if the oldest messages expire before it has copied them.
 const maxSaves = 3
 
-// save writes a backup of the log, unless accept refuses that.
-func (l *link) save(ctx context.Context, path string, accept func(*js.StreamInfo) error) (Summary, error) {
+// copyTo passes the log to write, unless accept refuses that.
+func (l *link) copyTo(ctx context.Context, accept func(*js.StreamInfo) error, write func(contents) (Summary, error)) (Summary, error) {
 	for attempt := 1; ; attempt++ {
 		info, err := l.existingInfo(ctx)
 		if err == nil {
@@ -32,7 +57,7 @@ func (l *link) save(ctx context.Context, path string, accept func(*js.StreamInfo
 		if err != nil {
 			return Summary{}, err
 		}
-		s, err := writeFile(path, l.contents(ctx, info), l.progress)
+		s, err := write(l.contents(ctx, info))
 		if !errors.Is(err, errOvertaken) || attempt == maxSaves {
 			return s, err
 		}

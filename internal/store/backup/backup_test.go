@@ -115,9 +115,9 @@ func TestBackupBeginsAgainIfExpiryOvertakesIt(t *testing.T) {
 	shrink := func() {
 		cfg := from.info().Config
 		cfg.MaxMsgs = 100
-		mustDo(t, from.link().update(t.Context(), cfg))
+		mustDo(t, from.alter(cfg))
 	}
-	if s, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", shrink)); err != nil || s.Messages != 100 || s.HasHoles {
+	if s, err := Save(t.Context(), Running(from.Address), filepath.Join(t.TempDir(), "backup"), at("copying", shrink)); err != nil || s.Messages != 100 || s.HasHoles {
 		t.Errorf("got %+v and the error %v, want the 100 records that are left", s, err)
 	}
 }
@@ -141,7 +141,7 @@ func TestDamagedRecordFailsTheBackupAndLeavesTheFormerOne(t *testing.T) {
 	from.fill(5000) // more than one part
 	former := from.save()
 	path := former.file.Name()
-	_, err := Save(t.Context(), from.Address, path, at("copying", func() { damage(t, from.dir, 4900) }))
+	_, err := Save(t.Context(), Running(from.Address), path, at("copying", func() { damage(t, from.dir, 4900) }))
 	mustFail(t, err, "has lost messages")
 	if files := must(os.ReadDir(filepath.Dir(path))); len(files) != 1 || !os.SameFile(must(os.Stat(path)), must(former.file.Stat())) {
 		t.Errorf("got the files %v, want only the former backup", files)
@@ -168,7 +168,7 @@ func TestHolesInOtherNATSAreCopiedOnlyIfItKnewThem(t *testing.T) {
 	cfg.Replicas, cfg.DenyDelete = 1, false
 	stream := must(must(js.New(l.conn)).CreateStream(t.Context(), cfg))
 	from.fill(2500)
-	_, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", func() {
+	_, err := Save(t.Context(), Running(from.Address), filepath.Join(t.TempDir(), "backup"), at("copying", func() {
 		mustDo(t, errors.Join(stream.DeleteMsg(t.Context(), 2500), stream.DeleteMsg(t.Context(), 3499)))
 	}))
 	mustFail(t, err, "has lost messages")
@@ -180,10 +180,10 @@ func TestBackupFailsIfTheLogIsRestoredMeanwhile(t *testing.T) {
 	t.Parallel()
 	from := newNode(t)
 	from.fill(10)
-	_, err := Save(t.Context(), from.Address, filepath.Join(t.TempDir(), "backup"), at("copying", func() {
+	_, err := Save(t.Context(), Running(from.Address), filepath.Join(t.TempDir(), "backup"), at("copying", func() {
 		info := from.info()
 		mustDo(t, natslog.MarkRestored(info, 0, time.Now()))
-		mustDo(t, from.link().update(t.Context(), info.Config))
+		mustDo(t, from.alter(info.Config))
 	}))
 	mustFail(t, err, "was replaced")
 }

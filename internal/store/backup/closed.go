@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"strings"
 	"time"
@@ -12,8 +13,12 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// transferKey is in the metadata of a copy that is not open yet, and of the log that has moved there.
-const transferKey = natslog.KeyPrefix + "transfer"
+const (
+	// transferKey is in the metadata of a copy that is not open yet, and of the log that has moved there.
+	transferKey = natslog.KeyPrefix + "transfer"
+	// closerKey has the ID of the link that has closed a log.
+	closerKey = natslog.KeyPrefix + "closed-by"
+)
 
 // settleTime is how long appends and updates may still arrive that comets had sent before a log was closed.
 const settleTime = time.Second
@@ -22,16 +27,17 @@ const settleTime = time.Second
 const reconnectTime = 400 * time.Millisecond
 
 // closed returns the configuration of a log that takes no messages. No channel has its subject.
-func closed(cfg js.StreamConfig, layout string) js.StreamConfig {
-	cfg.Subjects, cfg.Metadata = []string{layoutOf(cfg).Log + "%closed"}, maps.Clone(cfg.Metadata)
-	cfg.Metadata[natslog.LayoutKey] = layout
+func (l *link) closed(cfg js.StreamConfig, layout string) js.StreamConfig {
+	cfg.Subjects, cfg.Metadata = []string{l.Log + "%closed"}, maps.Clone(cfg.Metadata)
+	cfg.Metadata[natslog.LayoutKey], cfg.Metadata[closerKey] = layout, l.id
 	return cfg
 }
 
 // opened is the reverse of closed.
 func opened(cfg js.StreamConfig) js.StreamConfig {
-	cfg.Subjects, cfg.Metadata = []string{layoutOf(cfg).Log + ">"}, maps.Clone(cfg.Metadata)
+	cfg.Subjects, cfg.Metadata = []string{layoutOf(cfg).AllSubjects()}, maps.Clone(cfg.Metadata)
 	delete(cfg.Metadata, transferKey)
+	delete(cfg.Metadata, closerKey)
 	delete(cfg.Metadata, natslog.MovedToKey)
 	cfg.Metadata[natslog.LayoutKey] = natslog.Plain
 	if cfg.Metadata[natslog.JumpsKey] != "" {
@@ -52,17 +58,6 @@ func isUnusedCopy(info *js.StreamInfo) bool {
 	return stateOf(info) == natslog.Restoring && info.Config.Metadata[transferKey] != ""
 }
 
-func (l *link) update(ctx context.Context, cfg js.StreamConfig) error {
-	return l.call(ctx, "UPDATE", l.Stream, cfg, nil)
-}
-
-func (l *link) delete(ctx context.Context, stream string) error {
-	if err := l.call(ctx, "DELETE", stream, nil, nil); !natslog.HasCode(err, js.JSErrCodeStreamNotFound) {
-		return err
-	}
-	return nil
-}
-
 // open lets comets use a closed log, with the given configuration.
 func (l *link) open(ctx context.Context, cfg js.StreamConfig) error {
 	if err := l.delete(ctx, l.helperStream()); err != nil {
@@ -73,4 +68,12 @@ func (l *link) open(ctx context.Context, cfg js.StreamConfig) error {
 	}
 	sleep.For(ctx, reconnectTime)
 	return nil
+}
+
+// maxClosings is how often a log is closed, if comets keep creating it or overwriting its configuration.
+const maxClosings = 5
+
+// isOpenedAgain reports whether adding a guard may have failed because a comet has done that.
+func isOpenedAgain(err error) bool {
+	return natslog.HasCode(err, natslog.CodeSubjectsTaken) || errors.Is(err, errInterfered)
 }

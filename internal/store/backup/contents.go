@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // header is what a log has besides its records. Its JSON is a stored format.
@@ -50,12 +51,8 @@ func (h header) check() error {
 	return errors.Join(natslog.CheckOpen(h.config()), err)
 }
 
-// record is a message of the stream. Its bytes are valid only during the call that gets it.
-type record struct {
-	sequence                 uint64
-	time                     int64
-	subject, header, message []byte
-}
+// record has a subject without the log's prefix. Its bytes are valid only during the call that gets it.
+type record = readwire.Record
 
 // contents are a log that can be read, from a file or from a store.
 type contents struct {
@@ -75,11 +72,11 @@ func (c contents) count(progress Progress, step string, visit func(record) error
 	total := c.Last + 1 - c.First
 	err = c.each(func(r record) error {
 		if t.records == 0 {
-			t.first, t.oldest = r.sequence, time.Unix(0, r.time)
+			t.first, t.oldest = r.Sequence, time.Unix(0, r.Time)
 		}
-		t.records, t.last, t.newest = t.records+1, r.sequence, time.Unix(0, r.time)
+		t.records, t.last, t.newest = t.records+1, r.Sequence, time.Unix(0, r.Time)
 		if t.records%natslog.BatchRecords == 1 {
-			progress(step, r.sequence-c.First, total)
+			progress(step, r.Sequence-c.First, total)
 		}
 		return visit(r)
 	})
@@ -110,15 +107,19 @@ type Summary struct {
 	Channels []string `json:"channels"`
 }
 
-func (h header) summary(t tally) Summary {
-	age, err := time.ParseDuration(h.Metadata[natslog.RestoredAgeKey])
-	if err != nil || h.MaxAge > 0 {
-		age = h.MaxAge
+// maxAge returns the log's limit on age, also if that was deferred.
+func (h header) maxAge() time.Duration {
+	if age, isDeferred := natslog.DeferredAge(h.MaxAge, h.Metadata); isDeferred {
+		return age
 	}
+	return h.MaxAge
+}
+
+func (h header) summary(t tally) Summary {
 	var coverage store.Coverage
 	_ = json.Unmarshal([]byte(h.Metadata[natslog.CoverageKey]), &coverage) // comets report a text that they cannot read
 	s := Summary{
-		Made: h.Made, Log: h.Log, Messages: t.records, MaxAgeSeconds: age.Seconds(), MaxBytes: max(0, h.MaxBytes),
+		Made: h.Made, Log: h.Log, Messages: t.records, MaxAgeSeconds: h.maxAge().Seconds(), MaxBytes: max(0, h.MaxBytes),
 		Channels: slices.AppendSeq([]string{}, maps.Keys(coverage)),
 	}
 	slices.Sort(s.Channels)

@@ -12,7 +12,8 @@
 //
 // Numbers are unsigned varints. The first record rises from the header's field first, less one. The file does not depend on
 // the version of NATS or on the name of the log. A backup asks the leader for one part after another, so it
-// outlasts a change of the leader. Halley's nodes check each record as they read it.
+// outlasts a change of the leader. Halley's nodes check each record as they read it. A stopped node's files are read without
+// NATS, which would change them.
 //
 // # Closed logs
 //
@@ -22,8 +23,14 @@
 //	move      empty and guard the target; close and guard the source; load and verify; note the source as moved; open the target
 //
 // The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
-// stream is closed until all nodes have it. So a command that is killed leaves no half log in use, and never two open ones.
+// stream is closed until all nodes have it, or in a restore the two that are left. So a command that is killed leaves no half log in use, and never two open ones.
 // The key halley.transfer in the metadata ties a closed copy to the command that made it, which lets a repeated command go on.
 //
-// One command at a time can claim a log. Apart from answering other commands' claims, all work is done on the caller's goroutine.
+// One command at a time can claim a log. A command that is suspended loses its claim, so the key halley.closed-by names the one
+// that has closed the log, and each change is preceded by a look at it.
+//
+// # Goroutines and locks
+//
+// All work is done on the caller's goroutine. Others only answer claims, watch for a silent store, and pad a slow upload, which
+// has the only lock.
 package backup

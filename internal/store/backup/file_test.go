@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -32,7 +33,7 @@ func recordFixture(t *testing.T) {
 	node = nodeOn(t, node.dir)
 	node.fill(6, century)
 	mustDo(t, os.MkdirAll(filepath.Dir(fixture), 0o755))
-	must(Save(t.Context(), node.Address, fixture+".backup", noProgress))
+	must(Save(t.Context(), Running(node.Address), fixture+".backup", noProgress))
 	mustDo(t, os.WriteFile(fixture+".json", append(must(json.MarshalIndent(node.records(), "", "  ")), '\n'), 0o644))
 }
 
@@ -56,11 +57,8 @@ func TestBackupOfFormat1Opens(t *testing.T) {
 }
 
 func readAll(data []byte) (t tally, err error) {
-	c, err := decode(bytes.NewReader(data), int64(len(data)))
-	if err == nil {
-		t, err = c.count(noProgress, "", func(record) error { return nil })
-		c.summary(t)
-	}
+	h, t, err := check(iotest.HalfReader(bytes.NewReader(data)), noProgress)
+	h.summary(t)
 	return t, err
 }
 
@@ -99,7 +97,7 @@ func TestFileThatChangesAfterItsCheckIsNotLoaded(t *testing.T) {
 func TestOnlyBackupsAreReadAndReplaced(t *testing.T) {
 	t.Parallel()
 	_, err := Open(t.Context(), t.TempDir(), noProgress)
-	mustFail(t, err, "not a regular file")
+	mustFail(t, err, "is a directory")
 	_, err = writeFile(t.TempDir(), contents{}, noProgress)
 	mustFail(t, err, "not a regular file")
 	notes := filepath.Join(t.TempDir(), "notes")
@@ -129,8 +127,12 @@ func FuzzFile(f *testing.F) {
 			return
 		}
 		var again bytes.Buffer
-		c := must(decode(bytes.NewReader(data), int64(len(data))))
-		mustDo(t, encode(&again, c, noProgress))
+		var c contents
+		mustDo(t, decode(bytes.NewReader(data), func(read contents) error {
+			c = read
+			_, err := encode(&again, c, noProgress)
+			return err
+		}))
 		if second, err := readAll(again.Bytes()); err != nil || second != first || first.last > c.Last {
 			t.Errorf("got %+v up to %d, and after a copy %+v and the error %v", first, c.Last, second, err)
 		}

@@ -2,9 +2,7 @@ package backup
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/json"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -12,100 +10,125 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
-
-	"github.com/halleycomet/halley/internal/store/readwire"
+	"syscall"
+	"time"
 )
 
 const (
-	magic     = "halley-backup "
-	firstLine = magic + "1\n"
-	// window is the memory that the compression needs for reading.
-	window = 4 << 20
+	partialPrefix = ".halley-backup-partial-"
+	// abandonTime is how long after its last write a partial file counts as that of a command that was killed.
+	abandonTime = time.Hour
 )
 
 // writeFile writes a backup that only its owner can read. The file appears when it is on the disk, and has been read back.
+//
+// Like cp, it follows a link, writes from start to end, and closes a file before it reads it. Mounted buckets allow no more.
 func writeFile(path string, c contents, progress Progress) (s Summary, err error) {
-	if err := checkReplaceable(path); err != nil {
+	path, exists, err := findReplaceable(path)
+	if err != nil {
 		return s, err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".halley-backup-partial-*")
+	f, err := createPartial(filepath.Dir(path))
+	if err != nil && exists { // the file may be writable although its folder is not, as if only the file is mounted
+		f, err = createPartial(os.TempDir())
+	}
 	if err != nil {
 		return s, fmt.Errorf("cannot write %s: %w", path, cmp.Or(errors.Unwrap(err), err))
 	}
-	defer os.Remove(f.Name())
-	defer f.Close()
-	if err := encode(f, c, progress); err != nil {
-		return s, err
+	chownLike(f, path)
+	_, err = encode(f, c, progress)
+	if err = cmp.Or(err, syncAndClose(f)); err == nil {
+		s, err = checkFile(f.Name(), progress)
 	}
-	if err := f.Sync(); err != nil {
-		return s, err
-	}
-	written, err := check(f, progress)
 	if err != nil {
+		_ = os.Remove(f.Name()) // otherwise a later backup does that
 		return s, err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return s, err
-	}
-	folder, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return s, err
-	}
-	return written.Summary, errors.Join(folder.Sync(), folder.Close())
+	return s, putInPlace(f.Name(), path)
 }
 
-// checkReplaceable fails unless a path is free, or has an empty file or a backup.
-func checkReplaceable(path string) error {
-	info, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	} else if !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file", path)
+// findReplaceable returns the file that a path leads to. It fails unless that is missing, empty or a backup.
+func findReplaceable(path string) (target string, exists bool, err error) {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return path, false, nil
 	}
-	f, err := os.Open(path)
+	if target, err = filepath.EvalSymlinks(path); err != nil {
+		return "", false, fmt.Errorf("cannot follow the path or link %s: %w", path, err)
+	}
+	if info, err := os.Stat(target); err == nil && !info.Mode().IsRegular() {
+		return "", false, fmt.Errorf("%s is not a regular file", path)
+	}
+	f, err := os.Open(target)
 	if err != nil {
-		return err
+		return "", false, err
 	}
 	defer f.Close()
 	start, err := io.ReadAll(io.LimitReader(f, int64(len(magic))))
 	if err == nil && !strings.HasPrefix(magic, string(start)) {
-		return fmt.Errorf("%s is not a backup, so it is not replaced", path)
+		err = fmt.Errorf("%s is not a backup, so it is not replaced", path)
 	}
-	return err
+	return target, true, err
 }
 
-func encode(w io.Writer, c contents, progress Progress) error {
-	sum := sha256.New()
-	summed := io.MultiWriter(w, sum)
-	if _, err := io.WriteString(summed, firstLine); err != nil {
+// createPartial also deletes the folder's abandoned files, as far as it may.
+func createPartial(folder string) (*os.File, error) {
+	entries, _ := os.ReadDir(folder)
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), partialPrefix) {
+			continue
+		}
+		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > abandonTime {
+			_ = os.Remove(filepath.Join(folder, entry.Name()))
+		}
+	}
+	return os.OpenFile(filepath.Join(folder, partialPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+}
+
+func checkFile(path string, progress Progress) (Summary, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return Summary{}, err
+	}
+	defer f.Close()
+	return Check(f, progress)
+}
+
+// putInPlace renames a whole backup, or copies it where that is impossible.
+func putInPlace(partial, path string) error {
+	if os.Rename(partial, path) != nil {
+		if err := copyFile(partial, path); err != nil {
+			return fmt.Errorf("%w; the new backup is in %s, so move it elsewhere", err, partial)
+		}
+		_ = os.Remove(partial) // otherwise a later backup does that
+	}
+	folder, err := os.Open(filepath.Dir(path))
+	if errors.Is(err, fs.ErrPermission) { // a folder for uploads may not be readable
+		return nil
+	} else if err != nil {
 		return err
 	}
-	out, err := zstd.NewWriter(summed, zstd.WithWindowSize(window), zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+	return syncAndClose(folder)
+}
+
+func copyFile(from, to string) error {
+	source, err := os.Open(from)
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(c.header)
+	defer source.Close()
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	data, previous := append(binary.AppendUvarint(nil, uint64(len(text))), text...), c.First-1
-	_, err = c.count(progress, "copying", func(r record) error {
-		data = readwire.AppendRecord(data, r.sequence-previous, r.time, r.subject, r.header, r.message)
-		_, err := out.Write(data)
-		data, previous = data[:0], r.sequence
-		return err
-	})
-	if err != nil {
-		return err
+	_, err = io.Copy(target, source)
+	return cmp.Or(err, syncAndClose(target))
+}
+
+// syncAndClose accepts a file system that cannot sync, as some network shares.
+func syncAndClose(f *os.File) error {
+	err := f.Sync()
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		err = nil
 	}
-	_, err = out.Write(append(data, 0))
-	if err := cmp.Or(err, out.Close()); err != nil {
-		return err
-	}
-	_, err = w.Write(sum.Sum(nil))
-	return err
+	return cmp.Or(err, f.Close())
 }

@@ -55,12 +55,21 @@ func (l *link) addGuard(ctx context.Context, replicas int) (int, error) {
 	return cfg.Replicas, err
 }
 
-// awaitAllNodes returns when all nodes have joined the guard. The log's leader still counts a node that has only just failed.
-func (l *link) awaitAllNodes(ctx context.Context) error {
-	for began := time.Now(); time.Since(began) < answerTimeout; sleep.For(ctx, retryPause/5) {
-		if guard, err := l.findGuard(ctx); err != nil || (guard != nil && natslog.CountMissingNodes(guard) == 0) {
-			return err
+// awaitNodes returns the nodes that have joined the guard, when they are all, or a majority if that is enough. The log's leader
+// still counts a node that has only just failed.
+func (l *link) awaitNodes(ctx context.Context, isMajorityEnough bool) ([]*js.PeerInfo, error) {
+	limit := answerTimeout
+	if isMajorityEnough {
+		limit = patience // the guard may have lost its leader
+	}
+	for began := time.Now(); time.Since(began) < limit; sleep.For(ctx, retryPause/5) {
+		guard, err := l.findGuard(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if guard != nil && (natslog.CountMissingNodes(guard) == 0 || (isMajorityEnough && natslog.CheckLeader(guard) == nil)) {
+			return l.nodesOf(guard), nil
 		}
 	}
-	return errNodeMissing
+	return nil, errNodeMissing
 }

@@ -45,6 +45,8 @@ func mustFail(t testing.TB, err error, want string) {
 
 func noProgress(string, uint64, uint64) {}
 
+func acceptAny(*js.StreamInfo) error { return nil }
+
 // at returns a progress that calls f once, when a step begins.
 func at(step string, f func()) Progress {
 	once := sync.OnceFunc(f)
@@ -170,7 +172,7 @@ func (s site) info() *js.StreamInfo { return must(s.link().info(s.Context())) }
 func (s site) save() *File {
 	s.Helper()
 	path := filepath.Join(s.TempDir(), "backup")
-	_, err := Save(s.Context(), s.Address, path, noProgress)
+	_, err := Save(s.Context(), Running(s.Address), path, noProgress)
 	mustDo(s, err)
 	f := must(Open(s.Context(), path, noProgress))
 	s.Cleanup(func() { f.Close() })
@@ -178,8 +180,26 @@ func (s site) save() *File {
 }
 
 func (s site) restore(f *File, replace bool) error {
-	_, err := Restore(s.Context(), f, s.Address, replace, noProgress)
+	_, err := restore(s.Context(), f, s.Address, replace, noProgress)
 	return err
+}
+
+// restore returns the file in which the former log was saved.
+func restore(ctx context.Context, f *File, to natslog.Address, replace bool, progress Progress) (string, error) {
+	r, err := Restore(ctx, f, to, RestoreOptions{Replace: replace, Progress: progress, Notify: func(string) {}})
+	return r.Saved, err
+}
+
+// alter changes the log's configuration, as a comet or NATS's own tools would.
+func (s site) alter(cfg js.StreamConfig) error {
+	return s.link().call(s.Context(), "UPDATE", cfg.Name, cfg, nil)
+}
+
+// adoptingLink returns a link that may change the log as it is now.
+func (s site) adoptingLink() *link {
+	l := s.link()
+	mustDo(s, l.adopt(s.info()))
+	return l
 }
 
 // awaitError returns when a comet reports an error of the store, or none.

@@ -3,10 +3,12 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +23,7 @@ import (
 const (
 	// patience is how long a command waits for any progress. Three nodes need up to 12 s to elect a leader.
 	patience = 30 * time.Second
-	// answerTimeout is how long it waits before it repeats a request.
+	// answerTimeout is how long the store may be silent before a request is first repeated.
 	answerTimeout = 5 * time.Second
 	retryPause    = 250 * time.Millisecond
 )
@@ -31,24 +33,44 @@ type link struct {
 	natslog.Layout
 	address  natslog.Address
 	progress Progress
+	id       string // a random text
+	// patience and firstSilence are the constants patience and answerTimeout, except in tests.
+	patience, firstSilence time.Duration
 
-	conn  *nats.Conn
-	turn  int
-	claim *claim                                  // nil for a command that changes nothing
-	deny  atomic.Pointer[context.CancelCauseFunc] // ends the attempt that is under way
+	conn     *nats.Conn // nil until the first dial has succeeded
+	turn     int
+	partSize int                                     // of the next part that is read
+	claim    *claim                                  // nil for a command that changes nothing
+	deny     atomic.Pointer[context.CancelCauseFunc] // ends the attempt that is under way
+
+	// What the link may change; see [link.adopt].
+	hasAdopted bool
+	adoptedLog string
+	found      stamp
 }
 
-// connect fails if none of the store's nodes lets the command in.
-func connect(ctx context.Context, address natslog.Address, progress Progress) (*link, error) {
+// newLink returns a link that connects at its first request.
+func newLink(address natslog.Address, progress Progress) (*link, error) {
 	var invalidAddress invalid.Errors
 	address.Check(&invalidAddress)
 	if err := invalidAddress.Err(); err != nil {
 		return nil, err
 	}
-	l := &link{Layout: natslog.LayoutOf(address.LogName()), address: address, progress: progress}
+	return &link{
+		Layout: natslog.LayoutOf(address.LogName()), address: address, progress: progress, id: rand.Text(),
+		patience: patience, firstSilence: answerTimeout, partSize: firstPartSize,
+	}, nil
+}
+
+// connect fails if none of the store's nodes lets the command in.
+func connect(ctx context.Context, address natslog.Address, progress Progress) (*link, error) {
+	l, err := newLink(address, progress)
+	if err != nil {
+		return nil, err
+	}
 	var failures error
 	for range max(1, len(address.URLs)) {
-		err := l.dial(ctx)
+		err := l.redial(ctx)
 		if err == nil {
 			return l, nil
 		}
@@ -57,12 +79,17 @@ func connect(ctx context.Context, address natslog.Address, progress Progress) (*
 	return nil, failures
 }
 
-func (l *link) dial(ctx context.Context) error {
+// redial connects to the next node, unless the link has a connection. It sends no pings, which would wait behind the data on a
+// slow link or at a busy node, and then end a connection that works.
+func (l *link) redial(ctx context.Context) error {
+	if l.conn != nil && !l.conn.IsClosed() {
+		return nil
+	}
 	conn, err := l.address.Dial(ctx, l.turn, func(err error) {
 		if deny := l.deny.Load(); deny != nil && errors.Is(err, nats.ErrPermissionViolation) {
 			(*deny)(err)
 		}
-	})
+	}, nats.PingInterval(0), nats.FlusherTimeout(patience))
 	l.turn++
 	if err != nil {
 		return err
@@ -73,34 +100,47 @@ func (l *link) dial(ctx context.Context) error {
 
 func (l *link) close() { l.conn.Close() }
 
-// attempt runs requests. NATS does not answer one that the user may not make, but reports that apart, which ends the wait.
-func (l *link) attempt(ctx context.Context, timeout time.Duration, requests func(context.Context) error) error {
-	ctx, deny := context.WithCancelCause(ctx)
-	defer deny(nil)
-	l.deny.Store(&deny)
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err := requests(limited)
+var errSilent = errors.New("the store does not respond")
+
+// attempt runs requests until the store has been silent for so long. NATS does not answer one that the user may not make, but
+// reports that apart, which ends the wait too.
+func (l *link) attempt(ctx context.Context, silence time.Duration, requests func(context.Context) error) error {
+	ctx, end := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer end(nil)
+	l.deny.Store(&end)
+	conn := l.conn
+	watching.Go(func() {
+		for received, quiet := uint64(0), time.Duration(0); quiet < silence; quiet += retryPause {
+			if now := conn.Stats().InMsgs; now != received {
+				received, quiet = now, 0
+			}
+			if !sleep.For(ctx, retryPause) {
+				return
+			}
+		}
+		end(errSilent)
+	})
+	err := requests(ctx)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return cause
 	}
 	return err
 }
 
-// persist repeats requests through restarts and elections, each time with the next node.
+// persist repeats requests through restarts and elections, each time with the next node. A node may be slow rather than
+// gone, so each attempt waits longer than the last.
 func (l *link) persist(ctx context.Context, requests func(context.Context) error) error {
 	for began := time.Now(); ; sleep.For(ctx, retryPause) {
-		var err error
-		if l.conn.IsClosed() {
-			err = l.dial(ctx)
-		}
+		err := l.redial(ctx)
 		if err == nil {
-			err = l.attempt(ctx, answerTimeout, requests)
+			err = l.attempt(ctx, l.firstSilence+2*time.Since(began), requests)
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil || !mayPass(err) || time.Since(began) > patience:
+		case err == nil || !mayPass(err) || time.Since(began) > l.patience:
 			return err
 		}
 		l.close()
@@ -115,7 +155,8 @@ func mayPass(err error) bool {
 	if failure, ok := errors.AsType[*js.APIError](err); ok {
 		return slices.Contains(passingCodes, failure.ErrorCode) && !isFull(err)
 	}
-	return !errors.Is(err, nats.ErrPermissionViolation) && !errors.Is(err, natslog.ErrLayout) && !errors.Is(err, errReplaced)
+	lasting := []error{nats.ErrPermissionViolation, natslog.ErrLayout, errReplaced, errInterfered}
+	return !slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) })
 }
 
 // NATS tells a full disk only in words.

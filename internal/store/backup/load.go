@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // prepareLoad claims the store, and returns its log, or nil, unless a load is bound to fail. It changes nothing.
@@ -21,7 +22,7 @@ func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.
 	}
 	old, err := l.info(ctx)
 	if err == nil {
-		err = accept(old)
+		err = cmp.Or(l.adopt(old), accept(old))
 	}
 	if err == nil && old != nil && !natslog.IsClosed(old.Config) && natslog.CountMissingNodes(old) > 0 {
 		err = errNodeMissing
@@ -86,35 +87,38 @@ func (l *link) configFor(h header, template js.StreamConfig) js.StreamConfig {
 	cfg := template
 	cfg.FirstSeq, cfg.Metadata, cfg.Duplicates = h.First, maps.Clone(h.Metadata), natslog.DuplicateWindow
 	cfg.MaxAge, cfg.MaxBytes = 0, h.MaxBytes
-	cfg.MaxConsumers = -1      // A cluster of NATS 2.11 does not fill in this default, and would refuse each update.
-	if l.address.IsTemporary { // NATS would hold the keys of recent records in memory for nobody, and reads them again at its next start
+	cfg.MaxConsumers = -1 // A cluster of NATS 2.11 does not fill in this default, and would refuse each update.
+	// NATS would hold the keys in memory for nobody: a temporary node reads them again at its next start, and a follower holds
+	// the key of each record that it copies for the whole window, however old the record is.
+	if l.address.IsTemporary || time.Since(h.Made) > natslog.DuplicateWindow {
 		cfg.Duplicates = time.Second
 	}
 	if h.MaxBytes > 0 { // each record's subject has the name of the log
 		cfg.MaxBytes += int64(max(0, len(l.address.LogName())-len(h.Log))) * int64(h.Last+1-h.First)
 	}
 	if h.MaxAge > 0 {
-		cfg.Metadata[natslog.RestoredAgeKey] = h.MaxAge.String()
+		cfg.Metadata[natslog.DeferredAgeKey] = h.MaxAge.String()
 	}
 	cfg.Metadata[transferKey] = rand.Text()
-	return closed(cfg, natslog.Restoring)
+	return l.closed(cfg, natslog.Restoring)
 }
 
-// load leaves the contents as a closed log on the disks of all nodes.
+// load leaves the contents as a closed log on the disks of the nodes.
 func (l *link) load(ctx context.Context, c contents, v vacancy) (*js.StreamInfo, error) {
-	cfg := l.configFor(c.header, v.template)
-	records, err := l.upload(ctx, "loading", c, cfg)
+	records, err := l.upload(ctx, "loading", c, l.configFor(c.header, v.template))
 	if err != nil {
 		return nil, err
 	}
-	return l.verify(ctx, cfg.Metadata[transferKey], records, c.Last)
+	return l.verify(ctx, v, readwire.Verified{Records: records, End: c.Last})
 }
 
 // tryLoad loads the contents beside the log, and deletes them again.
 func (l *link) tryLoad(ctx context.Context, c contents, beside js.StreamConfig) error {
 	cfg := l.configFor(c.header, beside)
 	cfg.Name, cfg.Subjects, cfg.RePublish = l.helperStream(), []string{l.helperStream()}, nil
-	if l.call(ctx, "DELETE", cfg.Name, nil, nil) == nil { // a command that was killed has left it
+	if wasThere, err := l.deleteIfThere(ctx, cfg.Name); err != nil {
+		return err
+	} else if wasThere { // a command that was killed has left it
 		l.outwaitUpload(ctx, cfg.Replicas)
 	}
 	_, err := l.upload(ctx, "trying the file", c, cfg)

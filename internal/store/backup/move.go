@@ -14,7 +14,7 @@ import (
 )
 
 // Move closes a log for good, and continues it in another store. Its positions and its ID stay, so clients get no gap. The
-// closed log remembers the name of the new store, for error messages.
+// closed log remembers the name of the new store, so that comets can follow.
 func Move(ctx context.Context, from, to natslog.Address, name string, progress Progress) (Summary, error) {
 	source, err := connect(ctx, from, progress)
 	if err != nil {
@@ -31,6 +31,9 @@ func Move(ctx context.Context, from, to natslog.Address, name string, progress P
 		return Summary{}, explain("the old store", err)
 	}
 	old, err := source.existingInfo(ctx)
+	if err == nil {
+		err = source.adopt(old)
+	}
 	if err != nil {
 		return Summary{}, explain("the old store", err)
 	}
@@ -117,7 +120,7 @@ func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error)
 	if stateOf(now) != natslog.Moving || now.State.LastSeq != old.State.LastSeq {
 		return nil, errors.New("the old store has changed during the move")
 	}
-	now.Config = closed(now.Config, natslog.Moved)
+	now.Config = m.source.closed(now.Config, natslog.Moved)
 	now.Config.Metadata[transferKey], now.Config.Metadata[natslog.MovedToKey] = loaded.Config.Metadata[transferKey], m.name
 	return now, m.source.update(ctx, now.Config)
 }
@@ -126,12 +129,13 @@ func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error)
 func (m move) closeSource(ctx context.Context) (*js.StreamInfo, error) {
 	for attempt := 1; ; attempt++ {
 		info, err := m.source.existingInfo(ctx)
+		if err == nil {
+			err = m.source.adopt(info)
+		}
 		if err != nil {
 			return nil, err
-		} else if natslog.IsClosed(info.Config) && stateOf(info) != natslog.Moving {
-			return nil, errInterfered
 		}
-		if err := m.source.update(ctx, closed(info.Config, natslog.Moving)); err != nil {
+		if err := m.source.update(ctx, m.source.closed(info.Config, natslog.Moving)); err != nil {
 			return nil, err
 		}
 		// One replica is enough, so that a log can leave a store that has lost a node. An account may allow only its usual number.
@@ -141,7 +145,7 @@ func (m move) closeSource(ctx context.Context) (*js.StreamInfo, error) {
 		if err == nil {
 			sleep.For(ctx, settleTime)
 			return m.source.existingInfo(ctx)
-		} else if !natslog.HasCode(err, natslog.CodeSubjectsTaken) || attempt == maxClosings {
+		} else if !isOpenedAgain(err) || attempt == maxClosings {
 			return nil, err
 		}
 	}
@@ -176,9 +180,12 @@ func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, er
 	if !has(transferKey) || !isUnusedCopy(info) {
 		return Summary{}, fmt.Errorf("the old store's log has moved before, to %s", moved.Config.Metadata[natslog.MovedToKey])
 	}
+	if err := m.target.adopt(info); err != nil {
+		return Summary{}, explain("the new store", err)
+	}
 	info.Config.MaxAge, info.Config.Duplicates = moved.Config.MaxAge, moved.Config.Duplicates
 	if info.Config.MaxAge > 0 {
-		delete(info.Config.Metadata, natslog.RestoredAgeKey)
+		delete(info.Config.Metadata, natslog.DeferredAgeKey)
 	}
 	if err := m.target.open(ctx, info.Config); err != nil {
 		return Summary{}, fmt.Errorf("opening the new store: %w; repeat the move", err)

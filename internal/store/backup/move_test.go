@@ -50,7 +50,7 @@ func TestMoveLosesNothingAndCausesNoGap(t *testing.T) {
 		t.Errorf("got %+v and the age %v after %+v, or another coverage", span, age, before)
 	}
 
-	if err := from.link().update(t.Context(), opened(from.info().Config)); !natslog.HasCode(err, natslog.CodeSubjectsTaken) {
+	if err := from.alter(opened(from.info().Config)); !natslog.HasCode(err, natslog.CodeSubjectsTaken) {
 		t.Errorf("a comet's late update gives %v, want that NATS refuses it", err)
 	}
 	stranger := newNode(t)
@@ -81,9 +81,9 @@ func TestMovedStoreIsReopenedWithAGapIfTheNewOneIsGone(t *testing.T) {
 	comet := from.fill(10)
 	follower, want := storetest.Follow(t, comet, storetest.Span(t, comet).End, nil), from.records()
 	mustDo(t, from.moveTo(newNode(t)))
-	_, err := Reopen(t.Context(), from.Address, false, noProgress)
+	_, err := MarkRestored(t.Context(), from.Address, false, noProgress)
 	mustFail(t, err, "the new place; bring it back")
-	must(Reopen(t.Context(), from.Address, true, noProgress))
+	must(MarkRestored(t.Context(), from.Address, true, noProgress))
 	from.mustHave(want)
 	follower.Expires(t)
 }
@@ -108,7 +108,7 @@ func TestMoveThatFailsOpensTheOldStoreAgain(t *testing.T) {
 	for name, disturb := range map[string]func(from site, stop func()){
 		"it is interrupted": func(_ site, stop func()) { stop() },
 		"somebody opens the old store": func(from site, _ func()) {
-			mustDo(from, from.link().open(from.Context(), from.info().Config))
+			mustDo(from, from.adoptingLink().open(from.Context(), from.info().Config))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestMoveThatWasKilledSucceedsWhenRepeated(t *testing.T) {
 			from.fill(10)
 			want := from.records()
 			mustDo(t, beforeTheKill(t.Context(), move{from.link(), to.link(), "", "killed"}))
-			_, err := Save(t.Context(), from.Address, t.TempDir()+"/backup", noProgress)
+			_, err := Save(t.Context(), Running(from.Address), t.TempDir()+"/backup", noProgress)
 			mustFail(t, err, "move")
 			mustDo(t, from.moveTo(to))
 			to.mustHave(want)

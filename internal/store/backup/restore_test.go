@@ -28,7 +28,7 @@ func TestRestoreUnderACometEndsItsReadingAndRaisesItsPositions(t *testing.T) {
 	mustFail(t, s.restore(f, false), "11 messages, which only --replace deletes; nothing was changed")
 
 	began := time.Now()
-	saved, err := Restore(t.Context(), f, s.Address, true, at("loading", func() {
+	saved, err := restore(t.Context(), f, s.Address, true, at("loading", func() {
 		if closedFor := time.Since(began); closedFor < natslog.ClosedTime {
 			t.Errorf("the log was closed for only %v", closedFor)
 		}
@@ -55,7 +55,10 @@ func TestRestoreThatIsStoppedLeavesNoHalfLog(t *testing.T) {
 		want int
 	}{
 		"repeated": {func(s site, f *File) error { return s.restore(f, false) }, 2500},
-		"given up": {func(s site, _ *File) error { _, err := Reopen(s.Context(), s.Address, true, noProgress); return err }, 0},
+		"given up": {func(s site, _ *File) error {
+			_, err := MarkRestored(s.Context(), s.Address, true, noProgress)
+			return err
+		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,10 +66,10 @@ func TestRestoreThatIsStoppedLeavesNoHalfLog(t *testing.T) {
 			comet := s.fill(2500)
 			want, f := s.records(), s.save()
 			ctx, stop := context.WithCancel(t.Context())
-			_, err := Restore(ctx, f, s.Address, true, at("loading", stop))
+			_, err := restore(ctx, f, s.Address, true, at("loading", stop))
 			mustFail(t, err, "stays closed")
 			awaitError(t, comet, natslog.ErrRestoring)
-			_, err = Reopen(t.Context(), s.Address, false, noProgress)
+			_, err = MarkRestored(t.Context(), s.Address, false, noProgress)
 			mustFail(t, err, "repeat that command")
 			mustDo(t, c.goOn(s, f))
 			awaitError(t, comet, nil)
@@ -110,7 +113,7 @@ func TestStoreWithoutRoomForBothLogsSavesItsOwnFirst(t *testing.T) {
 			from.fill(10, func(cfg *jetstream.Config) { cfg.MaxBytes = c.limit })
 			to.fill(20, func(cfg *jetstream.Config) { cfg.MaxBytes = 2 << 20 })
 			f, want := from.save(), to.records()
-			saved, err := Restore(t.Context(), f, to.Address, true, noProgress)
+			saved, err := restore(t.Context(), f, to.Address, true, noProgress)
 			if c.wantErr == "" {
 				mustDo(t, err)
 				want = from.records()
@@ -188,7 +191,7 @@ func TestSecondCommandIsRefusedWhileOneRuns(t *testing.T) {
 	s := newNode(t)
 	s.fill(10)
 	want, f := s.records(), s.save()
-	_, err := Restore(t.Context(), f, s.Address, true, at("closing the store", func() {
+	_, err := restore(t.Context(), f, s.Address, true, at("closing the store", func() {
 		mustFail(t, s.restore(f, true), "another restore or move is using the store; nothing was changed")
 		mustFail(t, s.moveTo(newNode(t)), "another restore or move")
 	}))

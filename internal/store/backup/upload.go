@@ -1,11 +1,9 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -26,8 +24,9 @@ const (
 	chunkSize     = 64 << 10
 	// openingSpeed is how many bytes of an upload NATS opens in a second, at least.
 	openingSpeed = 1 << 20
-	// maxUploads is how often an upload begins, if the nodes lose its responses, as they may just after their start.
-	maxUploads = 3
+	// maxUploads is how often an upload begins, if the nodes lose its responses, as they may just after their start. NATS
+	// also picks the receiving node at random, and for some minutes it does not leave out one that has died.
+	maxUploads = 8
 )
 
 // outwaitUpload waits until a cluster has given up the upload of a command that was killed. It then deletes the stream of that name.
@@ -43,8 +42,8 @@ func (l *link) upload(ctx context.Context, step string, c contents, cfg js.Strea
 	write := func(snapshot *logfiles.Snapshot) (size int, err error) {
 		subject := []byte(l.Log)
 		t, err = c.count(l.progress, step, func(r record) error {
-			subject, size = append(subject[:len(l.Log)], r.subject...), size+len(r.header)+len(r.message)
-			return snapshot.Add(logfiles.Record{Sequence: r.sequence, Time: r.time, Subject: subject, Header: r.header, Message: r.message})
+			subject, size = append(subject[:len(l.Log)], r.Subject...), size+len(r.Header)+len(r.Message)
+			return snapshot.Add(logfiles.Record{Sequence: r.Sequence, Time: r.Time, Subject: subject, Header: r.Header, Message: r.Message})
 		})
 		if err != nil {
 			return 0, err // without the end of the archive, NATS drops the upload
@@ -63,7 +62,7 @@ func (l *link) upload(ctx context.Context, step string, c contents, cfg js.Strea
 		err = checkCount(loaded.State, t.records, c.Last)
 	}
 	if err == nil {
-		err = l.call(ctx, "UPDATE", cfg.Name, cfg, nil)
+		err = l.update(ctx, cfg)
 	}
 	return t.records, err
 }
@@ -72,33 +71,16 @@ func (l *link) upload(ctx context.Context, step string, c contents, cfg js.Strea
 func (l *link) sendSnapshot(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
 	for attempt := 1; ; attempt++ {
 		err := l.sendSnapshotOnce(ctx, cfg, state, result, write)
-		isResponseLost := natslog.HasCode(err, codeRestoreExists) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrConnectionClosed)
+		isNodeLost := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, errChunkUnanswered)
+		isResponseLost := isNodeLost || natslog.HasCode(err, codeRestoreExists)
 		if !isResponseLost || attempt == maxUploads {
 			return err
 		}
 		l.outwaitUpload(ctx, cfg.Replicas)
-		if err := l.deleteOwnUpload(ctx, cfg); err != nil {
+		if err := l.delete(ctx, cfg.Name); err != nil {
 			return err
 		}
 	}
-}
-
-// deleteOwnUpload deletes what a failed upload has left. If this command was suspended, another may have filled the store meanwhile.
-func (l *link) deleteOwnUpload(ctx context.Context, cfg js.StreamConfig) error {
-	guard, noGuard := l.findGuard(ctx)
-	info, noInfo := l.info(ctx)
-	if err := cmp.Or(noGuard, noInfo); err != nil {
-		return err
-	}
-	isOwn := guard == nil // a trial load has the guard's name
-	if cfg.Name == l.Stream {
-		isOwnCopy := info != nil && isUnusedCopy(info) && info.Config.Metadata[transferKey] == cfg.Metadata[transferKey]
-		isOwn = guard != nil && (info == nil || isOwnCopy)
-	}
-	if !isOwn {
-		return errInterfered
-	}
-	return l.delete(ctx, cfg.Name)
 }
 
 func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state js.StreamState, result any, write func(*logfiles.Snapshot) (int, error)) error {
@@ -116,45 +98,17 @@ func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state 
 		return err
 	}
 	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
-	packed := s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))
-	snapshot, err := logfiles.NewSnapshot(packed, cfg.Name, meta)
-	if err != nil {
-		return err
-	}
-	size, err := write(snapshot)
+	archive := &archiveWriter{packed: s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))}
+	stop, size := archive.keepAlive(ctx), 0
+	snapshot, err := logfiles.NewSnapshot(archive, cfg.Name, meta)
 	if err == nil {
-		err = packed.Close()
+		size, err = write(snapshot)
+	}
+	if stop(); err == nil {
+		err = archive.packed.Close()
 	}
 	if err != nil {
 		return err
 	}
 	return chunks.send(nil, patience+time.Duration(size/openingSpeed)*time.Second, result)
-}
-
-// chunkWriter sends an upload. An empty chunk ends it.
-type chunkWriter struct {
-	ctx     context.Context
-	link    *link
-	subject string
-}
-
-func (w *chunkWriter) Write(p []byte) (int, error) {
-	for chunk := range slices.Chunk(p, int(w.link.conn.MaxPayload())) {
-		if err := w.send(chunk, patience, nil); err != nil {
-			return 0, err
-		}
-	}
-	return len(p), nil
-}
-
-func (w *chunkWriter) send(chunk []byte, timeout time.Duration, result any) error {
-	return w.link.attempt(w.ctx, timeout, func(ctx context.Context) error {
-		for began := time.Now(); ; sleep.For(ctx, retryPause) {
-			// The node of this connection may not have heard of the subject yet.
-			err := natslog.Request(ctx, w.link.conn, &nats.Msg{Subject: w.subject, Data: chunk}, result)
-			if !errors.Is(err, nats.ErrNoResponders) || time.Since(began) > answerTimeout {
-				return err
-			}
-		}
-	})
 }

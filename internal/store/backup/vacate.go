@@ -17,10 +17,10 @@ import (
 type vacancy struct {
 	template js.StreamConfig // for the next log, with the replicas, placement and compression of the former one
 	issued   uint64          // the highest position of the former log
+	nodes    []*js.PeerInfo  // those that have responded
+	// mayLoseNode is set if the load has no log to fall back on, and so must succeed with a majority of the nodes.
+	mayLoseNode bool
 }
-
-// maxClosings is how often a log is closed, if comets keep creating it or overwriting its configuration.
-const maxClosings = 5
 
 // vacate closes and deletes the log, if there is one. Before it closes the log, and again when that no longer changes, it asks
 // accept. After that it calls beforeDelete. If one of these fails, the log is as it was.
@@ -36,17 +36,22 @@ func (l *link) vacate(ctx context.Context, accept func(*js.StreamInfo) error, be
 	wasOpen, err := l.closeAndGuard(ctx, accept, &v.template.Replicas)
 	var old *js.StreamInfo
 	if err == nil {
-		old, err = l.awaitSettled(ctx, wasOpen != nil)
+		old, v.nodes, err = l.awaitSettled(ctx, wasOpen != nil, earlierGuard != nil)
 	}
 	if err == nil && old != nil {
 		if err = accept(old); err == nil {
 			err = beforeDelete()
 		}
 	}
+	if errors.Is(err, errInterfered) {
+		return v, err
+	}
 	// A cluster may say that it has no log, and yet have the rest of an upload.
 	uninterrupted := context.WithoutCancel(ctx)
 	if err = cmp.Or(err, ctx.Err()); err == nil && (old != nil || earlierGuard != nil) {
-		if err = l.delete(uninterrupted, l.Stream); err != nil && !errors.Is(err, nats.ErrPermissionViolation) {
+		if err = l.delete(uninterrupted, l.Stream); errors.Is(err, errInterfered) {
+			return v, err
+		} else if err != nil && !errors.Is(err, nats.ErrPermissionViolation) {
 			return v, fmt.Errorf("deleting the log: %w; the store stays closed until this command succeeds", err)
 		}
 	}
@@ -77,31 +82,39 @@ func (l *link) vacate(ctx context.Context, accept func(*js.StreamInfo) error, be
 func (l *link) closeAndGuard(ctx context.Context, accept func(*js.StreamInfo) error, replicas *int) (wasOpen *js.StreamInfo, err error) {
 	for attempt := 1; ; attempt++ {
 		old, err := l.info(ctx)
+		if err == nil {
+			err = l.adopt(old)
+		}
 		wanted := 0
 		if err == nil && old != nil {
 			wanted, err = old.Config.Replicas, accept(old)
 		}
 		if err == nil && old != nil && !natslog.IsClosed(old.Config) {
-			wasOpen, err = old, l.update(ctx, closed(old.Config, natslog.Restoring))
+			wasOpen, err = old, l.update(ctx, l.closed(old.Config, natslog.Restoring))
 		}
 		if err != nil {
 			return wasOpen, err
 		}
 		guarded, err := l.addGuard(ctx, wanted)
 		*replicas = cmp.Or(wanted, guarded)
-		if !natslog.HasCode(err, natslog.CodeSubjectsTaken) || attempt == maxClosings {
+		if !isOpenedAgain(err) || attempt == maxClosings {
 			return wasOpen, err
 		}
 	}
 }
 
-// awaitSettled returns the closed log when all nodes respond, and it no longer changes.
-func (l *link) awaitSettled(ctx context.Context, wasOpen bool) (*js.StreamInfo, error) {
+// awaitSettled returns the closed log when it no longer changes, and the nodes respond. A log is deleted only while all of them
+// do. If an earlier command has done that already, a majority is enough.
+func (l *link) awaitSettled(ctx context.Context, wasOpen, isRepeat bool) (old *js.StreamInfo, nodes []*js.PeerInfo, err error) {
 	if wasOpen {
 		sleep.For(ctx, settleTime)
 	}
-	if err := l.awaitAllNodes(ctx); err != nil {
-		return nil, err
+	if old, err = l.info(ctx); err != nil {
+		return nil, nil, err
+	} else if !l.mayChange(stampOf(old)) || (wasOpen && old == nil) {
+		return nil, nil, errInterfered
 	}
-	return l.info(ctx)
+	isGone := isRepeat && (old == nil || isUnusedCopy(old))
+	nodes, err = l.awaitNodes(ctx, isGone)
+	return old, nodes, err
 }

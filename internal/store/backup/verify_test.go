@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/readwire"
 	"github.com/halleycomet/halley/internal/store/storetls"
@@ -36,12 +38,50 @@ func newPlainNATS(t *testing.T) site {
 
 // answer responds to each request on a subject with the same JSON.
 func (s site) answer(subject string, with any) {
-	conn, text := s.link().conn, must(json.Marshal(with))
-	must(conn.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(text) }))
+	text := json.RawMessage(must(json.Marshal(with)))
+	s.script(subject, func([]byte) any { return text })
+}
+
+// script responds to each request on a subject with the JSON of a function's result. Its calls do not overlap.
+func (s site) script(subject string, respond func(request []byte) any) {
+	conn := s.link().conn
+	must(conn.Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(must(json.Marshal(respond(m.Data)))) }))
 	mustDo(s, conn.FlushTimeout(patience))
 }
 
-// threeNodes is what a store says about a loaded log. A node that is not in disks cannot verify its files.
+// failure is JetStream's response for an error.
+func failure(code js.ErrorCode) any { return map[string]any{"error": js.APIError{ErrorCode: code}} }
+
+const loadedRecords, loadedEnd = 10, 110
+
+var whole = readwire.Verified{Records: loadedRecords, End: loadedEnd}
+
+// loadedBy returns a store whose nodes all have the log that a link has loaded.
+func loadedBy(l *link) threeNodes {
+	n := threeNodes{disks: map[string]readwire.Verified{nodeA: whole, nodeB: whole, nodeC: whole}, info: js.StreamInfo{
+		Config: l.closed(l.NewStream(loadedEnd-loadedRecords+1), natslog.Restoring),
+		State:  js.StreamState{Msgs: loadedRecords, LastSeq: loadedEnd},
+		Cluster: &js.ClusterInfo{Leader: nodeA, Replicas: []*js.PeerInfo{
+			{Name: nodeB, Current: true, Active: time.Millisecond}, {Name: nodeC, Current: true, Active: time.Millisecond},
+		}},
+	}}
+	n.info.Config.Metadata[transferKey] = "a transfer"
+	return n
+}
+
+func (n *threeNodes) kill(replica int) {
+	n.info.Cluster.Replicas[replica].Offline = true
+	delete(n.disks, n.info.Cluster.Replicas[replica].Name)
+}
+
+func (n *threeNodes) serve(s site) {
+	s.answer(natslog.APISubject("INFO", n.info.Config.Name), n.info)
+	for node, has := range n.disks {
+		s.answer(readwire.VerifySubject(node), has)
+	}
+}
+
+// threeNodes is what a store says about a loaded log. A node that is not in disks gives no answer.
 type threeNodes struct {
 	info  js.StreamInfo
 	disks map[string]readwire.Verified
@@ -49,8 +89,7 @@ type threeNodes struct {
 
 func TestLoadedLogMustBeOnAllNodes(t *testing.T) {
 	t.Parallel()
-	const records, end, transfer = 10, 110, "this command"
-	whole := readwire.Verified{Records: records, End: end}
+	const records, end = loadedRecords, loadedEnd
 	waits := context.Canceled
 	for name, c := range map[string]struct {
 		change func(*threeNodes)
@@ -62,35 +101,133 @@ func TestLoadedLogMustBeOnAllNodes(t *testing.T) {
 		"the leader cannot sync":           {func(n *threeNodes) { n.disks[nodeA] = readwire.Verified{Records: records, End: end, Fault: "no sync"} }, waits},
 		"a replica is not current":         {func(n *threeNodes) { n.info.Cluster.Replicas[1].Current = false }, waits},
 		"a replica is not listed":          {func(n *threeNodes) { n.info.Cluster.Replicas = n.info.Cluster.Replicas[:1] }, waits},
+		"the leader gives no answer":       {func(n *threeNodes) { delete(n.disks, nodeA) }, waits},
 		"only the leader vouches for one":  {func(n *threeNodes) { delete(n.disks, nodeC) }, waits},
 		"the leader counts too few":        {func(n *threeNodes) { n.info.State.Msgs-- }, waits},
-		"another command has loaded a log": {func(n *threeNodes) { n.info.Config.Metadata[transferKey] = "another" }, errInterfered},
+		"another command has loaded a log": {func(n *threeNodes) { n.info.Config.Metadata[closerKey] = "another" }, errInterfered},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newPlainNATS(t)
 			l := s.link()
-			n := threeNodes{disks: map[string]readwire.Verified{nodeA: whole, nodeB: whole, nodeC: whole}, info: js.StreamInfo{
-				Config: closed(l.NewStream(end-records+1), natslog.Restoring),
-				State:  js.StreamState{Msgs: records, LastSeq: end},
-				Cluster: &js.ClusterInfo{Leader: nodeA, Replicas: []*js.PeerInfo{
-					{Name: nodeB, Current: true, Active: time.Millisecond}, {Name: nodeC, Current: true, Active: time.Millisecond},
-				}},
-			}}
-			n.info.Config.Metadata[transferKey] = transfer
+			n := loadedBy(l)
 			c.change(&n)
-			s.answer(natslog.APISubject("INFO", l.Stream), n.info)
-			for node, has := range n.disks {
-				s.answer(readwire.VerifySubject(node), has)
-			}
+			n.serve(s)
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			l.progress = at("waiting for all nodes", stop)
-			if _, err := l.verify(ctx, transfer, records, end); !errors.Is(err, c.want) {
+			if _, err := l.verify(ctx, vacancy{}, whole); !errors.Is(err, c.want) {
 				t.Errorf("got the error %v, want %v", err, c.want)
 			}
 		})
 	}
+}
+
+func TestRestoreMayLoseOneNodeButAMoveNone(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change      func(*threeNodes)
+		mayLoseNode bool
+		isEnough    bool
+	}{
+		"a restore loses one":          {func(n *threeNodes) { n.kill(1) }, true, true},
+		"a move loses one":             {func(n *threeNodes) { n.kill(1) }, false, false},
+		"a restore loses two":          {func(n *threeNodes) { n.kill(0); n.kill(1) }, true, false},
+		"the second node is behind":    {func(n *threeNodes) { n.kill(1); n.disks[nodeB] = readwire.Verified{} }, true, false},
+		"the second gives no response": {func(n *threeNodes) { n.kill(1); delete(n.disks, nodeB) }, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newPlainNATS(t)
+			l := s.link()
+			n := loadedBy(l)
+			c.change(&n)
+			n.serve(s)
+			if r := l.askNodesOf(t.Context(), &n.info, whole, c.mayLoseNode); (r.lacking == nil) != c.isEnough || (c.isEnough && !r.needsTime) {
+				t.Errorf("got %+v; want that it is enough, after some time: %t", r, c.isEnough)
+			}
+		})
+	}
+}
+
+func TestRepeatedRestoreNeedsOnlyAMajorityOnceTheLogIsGone(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l := s.link()
+	guard := loadedBy(l)
+	guard.info.Config = js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: 3}
+	guard.kill(1)
+	guard.serve(s)
+	s.answer(natslog.APISubject("INFO", l.Stream), failure(js.JSErrCodeStreamNotFound))
+	if _, nodes, err := l.awaitSettled(t.Context(), false, true); err != nil || len(nodes) != 2 {
+		t.Errorf("got %d nodes and the error %v, want the two that respond", len(nodes), err)
+	}
+	if _, _, err := l.awaitSettled(t.Context(), false, false); !errors.Is(err, errNodeMissing) {
+		t.Errorf("a first command got the error %v, want %v", err, errNodeMissing)
+	}
+}
+
+func TestRestoreWaitsForABusyLeaderWhileItsNodesAdvance(t *testing.T) {
+	t.Parallel()
+	for name, step := range map[string]uint64{"they advance": 2, "they stand still": 0} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newPlainNATS(t)
+			l := s.link()
+			l.patience = 0
+			n := loadedBy(l)
+			var copied atomic.Uint64
+			s.answer(readwire.VerifySubject(nodeA), whole)
+			s.answer(readwire.VerifySubject(nodeB), whole)
+			s.script(readwire.VerifySubject(nodeC), func([]byte) any {
+				return readwire.Verified{Records: min(loadedRecords, copied.Add(step)), End: loadedEnd}
+			})
+			s.script(natslog.APISubject("INFO", l.Stream), func([]byte) any {
+				if copied.Load() < loadedRecords {
+					return failure(passingCodes[1])
+				}
+				return n.info
+			})
+			if _, err := l.verify(t.Context(), vacancy{nodes: l.nodesOf(&n.info)}, whole); (err == nil) != (step > 0) {
+				t.Errorf("got the error %v", err)
+			}
+		})
+	}
+}
+
+func TestEachAttemptWaitsLongerThanTheLast(t *testing.T) {
+	t.Parallel()
+	l := newPlainNATS(t).link()
+	l.firstSilence = retryPause
+	mustDo(t, l.persist(t.Context(), func(ctx context.Context) error {
+		sleep.For(ctx, 3*retryPause) // the store's delay
+		return ctx.Err()
+	}))
+}
+
+// The guard of a move's source has one replica. If the log comes back, it is the guard that tells a repeated command how many the log needs.
+func TestGuardWithTooFewReplicasIsReplaced(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l := s.link()
+	s.answer(natslog.APISubject("INFO", l.Stream), failure(js.JSErrCodeStreamNotFound))
+	s.answer(natslog.APISubject("INFO", l.helperStream()), js.StreamInfo{Config: js.StreamConfig{Subjects: l.guardSubjects(), Replicas: 1}})
+	s.answer(natslog.APISubject("DELETE", l.helperStream()), struct{}{})
+	s.answer(natslog.APISubject("CREATE", l.helperStream()), struct{}{})
+	if replicas, err := l.addGuard(t.Context(), 3); replicas != 3 || err != nil {
+		t.Errorf("got %d replicas and the error %v, want 3", replicas, err)
+	}
+}
+
+// A follower that has yet to copy the log would say that it is empty, and the command would delete it.
+func TestCopyWithoutALeaderIsNotOpened(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	n := loadedBy(s.link())
+	n.info.Cluster.Leader, n.info.State.Msgs = "", 0
+	n.serve(s)
+	_, err := MarkRestored(t.Context(), s.Address, true, noProgress)
+	mustFail(t, err, "try again, or restore a backup")
 }
 
 // Only this request makes a node sync what it has loaded.

@@ -13,6 +13,9 @@
 //
 // A single node lets its positions jump at each start, before it serves, because its directory may be an earlier copy.
 //
+// A single node also lifts its logs' limit on age before NATS opens them, so that nothing expires until a comet has set its
+// own. Three nodes cannot, because they have that limit in their Raft log.
+//
 // After a failed write, as on a full disk, NATS writes nothing more. Run then starts it again, until that works.
 //
 // # Reads and damage
@@ -33,13 +36,14 @@ import (
 	"fmt"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 const (
@@ -59,6 +63,7 @@ type Engine struct {
 
 	repairing  atomic.Bool // the files are damaged, and have yet to be mended or set aside
 	repairName string      // the folder of that repair, which a further attempt uses too; only Run uses it
+	hasServed  bool        // ready is closed; only Run uses it
 }
 
 // New returns an engine that has not touched its directory yet.
@@ -91,21 +96,16 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	defer lock.Close()
 	defer e.serveSocket()()
-	started := false
-	noteStart := sync.OnceFunc(func() {
-		started = true
-		close(e.ready)
-	})
 	for {
-		err := e.serve(ctx, true, noteStart)
+		err := e.serve(ctx, true)
 		if errors.Is(err, errNoJump) && ctx.Err() == nil {
 			// A node with a full disk must still serve reads. It needs a new server, since NATS reports a jump that it has not saved.
 			e.cfg.Log.Warn("store starts without a jump in its positions; if its directory is a copy, run comet store-restore", zap.Error(err))
-			err = e.serve(ctx, false, noteStart)
+			err = e.serve(ctx, false)
 		}
 		if ctx.Err() != nil {
 			return nil
-		} else if !started {
+		} else if !e.hasServed {
 			return err
 		}
 		if errors.Is(err, errSuspect) {
@@ -122,10 +122,14 @@ func (e *Engine) Run(ctx context.Context) error {
 }
 
 // serve runs one server until it is of no more use, or ctx ends.
-func (e *Engine) serve(ctx context.Context, jump bool, started func()) error {
+func (e *Engine) serve(ctx context.Context, jump bool) error {
 	logs, err := e.openLogs(ctx)
 	if err != nil {
 		return err
+	}
+	// A later start keeps the limit: it may follow a full disk, on which only expiry makes room.
+	if !logs.replica && !e.hasServed {
+		e.deferExpiry(logs)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -147,13 +151,16 @@ func (e *Engine) serve(ctx context.Context, jump bool, started func()) error {
 		}
 		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
-	err = cmp.Or(err, answerCommands(n.conn, s.Name(), logs))
+	err = cmp.Or(err, answerVerifications(n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}
 	e.serving.Store(s)
 	defer e.serving.Store(nil)
-	started()
+	if !e.hasServed {
+		e.hasServed = true
+		close(e.ready)
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -166,6 +173,16 @@ func (e *Engine) serve(ctx context.Context, jump bool, started func()) error {
 		}
 		if err := watch.checkLogs(s, fault == ""); err != nil {
 			return err
+		}
+	}
+}
+
+// deferExpiry must precede the start of NATS, which deletes what has expired as it opens a log.
+func (e *Engine) deferExpiry(logs *logSet) {
+	all, _ := logs.list() // openLogs has just done that
+	for stream, log := range all {
+		if err := log.LiftMaxAge(natslog.DeferredAgeKey); err != nil { // a node with a full disk must still start
+			e.cfg.Log.Warn("store cannot wait for the comets' store-max-age, and applies the former one", zap.String("stream", stream), zap.Error(err))
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (l *Log) Verify() (records, end uint64, err error) {
 func (l *Log) knownExtent() extent {
 	noted := l.extent.get()
 	if noted.End == 0 && !l.replica {
-		noted.End = l.readIndexedEnd()
+		_, noted.End = l.readIndex()
 	}
 	return noted
 }

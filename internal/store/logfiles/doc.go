@@ -35,6 +35,6 @@
 //
 // # Goroutines and locks
 //
-// There are no goroutines. A [Log] may be used by many, while NATS writes; only Mend and FinishMetaWrite need NATS
-// stopped. Locks are leaves.
+// There are no goroutines. A [Log] may be used by many, while NATS writes; only Mend, FinishMetaWrite and LiftMaxAge
+// need NATS stopped. Locks are leaves.
 package logfiles

@@ -137,20 +137,20 @@ func (l *Log) ForgetExtent() error {
 	return l.extent.update(true, func(e *extent) { *e = extent{} })
 }
 
-// readIndexedEnd returns the last sequence number in NATS's own index, or 0. NATS writes that file when it stops, and
-// every few minutes.
-func (l *Log) readIndexedEnd() (end uint64) {
+// readIndex returns the first and the last sequence number in NATS's own index, or zeros. NATS writes that file when it stops,
+// and every few minutes.
+func (l *Log) readIndex() (first, last uint64) {
 	data, _ := os.ReadFile(l.indexPath())
 	data = cutChecksum(data, l.stream)
-	for range 7 { // magic number, version, messages, bytes, first sequence, first time, last sequence
+	var fields [7]uint64 // magic number, version, messages, bytes, first sequence, first time, last sequence
+	for i := range fields {
 		var n int
-		end, n = binary.Uvarint(data)
-		if n <= 0 {
-			return 0
+		if fields[i], n = binary.Uvarint(data); n <= 0 {
+			return 0, 0
 		}
 		data = data[n:]
 	}
-	return end
+	return fields[4], fields[6]
 }
 
 // syncPath syncs a file or a folder, unless it is gone.

@@ -1,9 +1,11 @@
 package logfiles
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -31,19 +33,54 @@ func (l *Log) FinishMetaWrite() (finished bool, err error) {
 		err = os.RemoveAll(l.dir)
 		return err == nil, err
 	}
-	meta, metaTime, hasMeta := readWithTime(filepath.Join(l.dir, metaName))
-	sum, sumTime, hasSum := readWithTime(sumPath)
-	if !hasMeta || !hasSum || !metaTime.After(sumTime) {
+	meta, isUnfinished, _ := l.readMeta()
+	if !isUnfinished {
 		return false, nil
+	}
+	err = WriteFile(sumPath, []byte(metaSum(l.stream, meta)))
+	return err == nil, err
+}
+
+// ReadMeta returns the stream's configuration as JSON, also if its last change was interrupted.
+func (l *Log) ReadMeta() ([]byte, error) {
+	meta, _, err := l.readMeta()
+	return meta, err
+}
+
+func (l *Log) readMeta() (meta []byte, isUnfinished bool, err error) {
+	path := filepath.Join(l.dir, metaName)
+	meta, metaTime, noMeta := readWithTime(path)
+	sum, sumTime, noSum := readWithTime(filepath.Join(l.dir, metaSumName))
+	if err := cmp.Or(noMeta, noSum); err != nil || string(sum) == metaSum(l.stream, meta) {
+		return meta, false, err
 	}
 	var config struct{ Name string }
-	isValid := json.Unmarshal(meta, &config) == nil && config.Name == l.stream
-	want := metaSum(l.stream, meta)
-	if !isValid || string(sum) == want {
-		return false, nil
+	if isValid := json.Unmarshal(meta, &config) == nil && config.Name == l.stream; !isValid || !metaTime.After(sumTime) {
+		return nil, false, fmt.Errorf("%s %s", path, damagedBytes)
 	}
-	err = WriteFile(sumPath, []byte(want))
-	return err == nil, err
+	return meta, true, nil
+}
+
+// LiftMaxAge removes the stream's limit on age, and notes it under a key of the metadata. NATS must be stopped. Metadata that
+// is damaged is left for NATS to report.
+func (l *Log) LiftMaxAge(key string) error {
+	meta, damaged := l.ReadMeta()
+	var fields map[string]json.RawMessage
+	var config struct {
+		MaxAge   time.Duration `json:"max_age"`
+		Metadata map[string]string
+	}
+	isValid := damaged == nil && json.Unmarshal(meta, &fields) == nil && json.Unmarshal(meta, &config) == nil && config.Metadata != nil
+	if !isValid || config.MaxAge == 0 {
+		return nil
+	}
+	config.Metadata[key], fields["max_age"] = config.MaxAge.String(), json.RawMessage("0")
+	fields["metadata"], _ = json.Marshal(config.Metadata)
+	meta, _ = json.Marshal(fields)
+	if err := WriteFile(filepath.Join(l.dir, metaName), meta); err != nil {
+		return err
+	}
+	return WriteFile(filepath.Join(l.dir, metaSumName), []byte(metaSum(l.stream, meta)))
 }
 
 // metaSum returns the content of meta.sum.
@@ -67,12 +104,12 @@ func (l *Log) isBlank() bool {
 	return err == nil && size <= minRecord && len(l.findFlaws(all, l.knownExtent())) == 0
 }
 
-// readWithTime returns the content and the modification time of a file, if it can be read.
-func readWithTime(path string) (data []byte, modified time.Time, ok bool) {
+// readWithTime returns the content and the modification time of a file.
+func readWithTime(path string) (data []byte, modified time.Time, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, time.Time{}, false
+		return nil, time.Time{}, err
 	}
 	data, err = os.ReadFile(path)
-	return data, info.ModTime(), err == nil
+	return data, info.ModTime(), err
 }

@@ -68,9 +68,12 @@ func (s *subjectSet) mayHave(k subjectKey) bool {
 	return true
 }
 
+// anySubject is the filter that all subjects fit.
+const anySubject = ">"
+
 // matchesFilter reports whether a subject fits a filter, which may end in .* or .>.
 func matchesFilter(filter string, subject []byte) bool {
-	deep, shallow, n := strings.HasSuffix(filter, ".>"), strings.HasSuffix(filter, ".*"), len(filter)-1
+	deep, shallow, n := filter == anySubject || strings.HasSuffix(filter, ".>"), strings.HasSuffix(filter, ".*"), len(filter)-1
 	if !deep && !shallow {
 		return filter == string(subject)
 	}

@@ -80,8 +80,9 @@ func parseURL(raw string) (server *url.URL, name string, err error) {
 const BufferedRecords = 4096
 
 // Dial connects to the node whose turn it is. The client's own reconnecting is off: it would keep requests waiting for
-// answers that cannot come, and it gives up after some errors. What the server reports later goes to onError.
-func (a Address) Dial(ctx context.Context, turn int, onError func(error)) (*nats.Conn, error) {
+// answers that cannot come, and it gives up after some errors. What the server reports later goes to onError. The options
+// replace those of a comet.
+func (a Address) Dial(ctx context.Context, turn int, onError func(error), options ...nats.Option) (*nats.Conn, error) {
 	opts := nats.GetDefaultOptions()
 	opts.Name, opts.AllowReconnect, opts.SkipHostLookup = "halley", false, true
 	opts.PingInterval, opts.FlusherTimeout, opts.SubChanLen = time.Second, 2*time.Second, BufferedRecords
@@ -96,7 +97,10 @@ func (a Address) Dial(ctx context.Context, turn int, onError func(error)) (*nats
 		opts.CustomDialer = storetls.Dialer{Context: ctx, Secrets: a.Secrets}
 	}
 	if a.CredentialsFile != "" {
-		if err := nats.UserCredentials(a.CredentialsFile)(&opts); err != nil {
+		options = append(options, nats.UserCredentials(a.CredentialsFile))
+	}
+	for _, option := range options {
+		if err := option(&opts); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package natslog
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
-// BatchRecords and BatchBytes limit a [Batch].
+// BatchRecords and BatchBytes limit what a comet reads at once.
 const (
 	BatchRecords = 1024
 	BatchBytes   = 4 << 20
@@ -42,72 +43,93 @@ func (l Layout) FindRecord(ctx context.Context, conn *nats.Conn, g Get) (uint64,
 	return found.Message.Seq, err
 }
 
-// Message is a record as NATS has sent it.
-type Message struct {
-	Sequence uint64
-	Time     time.Time
-	Subject  string
-	Header   nats.Header
-	Data     []byte
+// GetDirect asks any replica for records, and waits so long for each. The result may skip holes, and lack the newest records.
+func (l Layout) GetDirect(ctx context.Context, conn *nats.Conn, g Get, wait time.Duration) ([]Message, error) {
+	r, err := fetch(ctx, conn, l.DirectGetSubject(), g, wait)
+	return r.messages, err
 }
 
-// ParseMessage reads a record that was republished, or is part of a [Batch].
-func ParseMessage(m *nats.Msg) (Message, error) {
-	sequence, badSequence := strconv.ParseUint(m.Header.Get(js.SequenceHeader), 10, 64)
-	at, badTime := time.Parse(time.RFC3339Nano, m.Header.Get(js.TimeStampHeaer))
-	if err := errors.Join(badSequence, badTime); err != nil {
-		return Message{}, fmt.Errorf("a message of the stream: %w", err)
-	}
-	return Message{sequence, at, m.Header.Get(js.SubjectHeader), m.Header, m.Data}, nil
+// maxPacked is more than a node sends: what it reads at once, and one further record.
+const maxPacked = readwire.MaxPart
+
+var errIncomplete = errors.New("reading the log: a part of the response is missing")
+
+// response is that to a direct get, or to a [readwire.Request].
+type response struct {
+	messages []Message
+	packed   []byte
+	status   string
+	through  uint64 // 0 after a direct get
 }
 
-// Batch is the answer to a direct get, or to a [readwire.Request].
-type Batch struct {
-	Messages []Message
-	Status   string
-	Through  uint64 // 0 after a direct get
-}
-
-// Fetch sends a request for records, and waits so long for each part of the answer. It returns the whole answer, or an error.
-func Fetch(ctx context.Context, conn *nats.Conn, subject string, request any, wait time.Duration) (Batch, error) {
+// fetch sends a request for records, and waits so long for each part of the response. It returns the whole response, or an error.
+func fetch(ctx context.Context, conn *nats.Conn, subject string, request any, wait time.Duration) (response, error) {
 	body, err := json.Marshal(request)
 	if err != nil {
-		return Batch{}, err
+		return response{}, err
 	}
 	inbox, err := conn.SubscribeSync(conn.NewInbox())
 	if err != nil {
-		return Batch{}, err
+		return response{}, err
 	}
 	defer UnsubscribeOnDone(ctx, inbox)()
 	if err := conn.PublishRequest(subject, inbox.Subject, body); err != nil {
-		return Batch{}, err
+		return response{}, err
 	}
-	var b Batch
-	for previous := uint64(0); len(b.Messages) <= BatchRecords; {
+	var r response
+	for r.status == "" {
 		m, err := inbox.NextMsg(wait)
+		if err == nil {
+			err = r.add(m)
+		}
 		if err != nil {
-			return Batch{}, err
+			return response{}, err
 		}
-		b.Status = m.Header.Get("Status")
-		// Messages between nodes can be lost, so each part of an answer names the one before it.
-		switch {
-		case b.Status == "404" && previous == 0:
-			return b, nil
-		case b.Status != "" && m.Header.Get(js.LastSequenceHeader) == "", b.Status == readwire.StatusFailed:
-			return Batch{}, fmt.Errorf("reading the log: %.3s %.200q", b.Status, m.Header.Get("Description"))
-		case m.Header.Get(js.LastSequenceHeader) != strconv.FormatUint(previous, 10):
-			return Batch{}, errors.New("reading the log: a part of the response is missing")
-		case b.Status != "":
-			b.Through, _ = strconv.ParseUint(m.Header.Get(readwire.ThroughHeader), 10, 64)
-			return b, nil
-		}
-		r, err := ParseMessage(m)
-		if err != nil {
-			return Batch{}, err
-		}
-		b.Messages, previous = append(b.Messages, r), r.Sequence
 	}
-	return Batch{}, errors.New("reading the log: more records than were asked for")
+	return r, nil
+}
+
+// add takes the next part of a response. Messages between nodes can be lost, so each part says what has come before it.
+func (r *response) add(m *nats.Msg) error {
+	previous := uint64(0)
+	if n := len(r.messages); n > 0 {
+		previous = r.messages[n-1].Sequence
+	}
+	r.status = m.Header.Get("Status")
+	r.through, _ = strconv.ParseUint(m.Header.Get(readwire.ThroughHeader), 10, 64)
+	offset, namedPrevious := m.Header.Get(readwire.OffsetHeader), m.Header.Get(js.LastSequenceHeader)
+	isPacked := offset != "" && namedPrevious == "" // NATS passes on whatever fields a record has
+	isRefusal := r.status != "" && !isPacked && namedPrevious == ""
+	switch {
+	case r.status == "404" && previous == 0:
+		return nil
+	case isRefusal || r.status == readwire.StatusFailed:
+		return fmt.Errorf("reading the log: %.3s %.200q", r.status, m.Header.Get("Description"))
+	case len(r.messages) > BufferedRecords || len(r.packed) > maxPacked:
+		return errors.New("reading the log: more records than were asked for")
+	case isPacked && offset == strconv.Itoa(len(r.packed)):
+		r.packed = append(r.packed, m.Data...)
+		return nil
+	case namedPrevious != strconv.FormatUint(previous, 10):
+		return errIncomplete
+	case r.status != "":
+		return nil
+	}
+	record, err := ParseMessage(m)
+	r.messages = append(r.messages, record)
+	return err
+}
+
+// unpack turns the packed records, which follow a sequence number, into messages.
+func (r *response) unpack(after uint64) error {
+	if len(r.packed) == 0 {
+		return nil
+	}
+	records := readwire.Unpacker{In: bytes.NewReader(r.packed)}
+	return records.Records(after, r.through, func(record readwire.Record) error {
+		r.messages = append(r.messages, messageOf(record))
+		return nil
+	})
 }
 
 // UnsubscribeOnDone ends a subscription with ctx, or when the result is called.

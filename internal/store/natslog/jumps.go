@@ -98,6 +98,9 @@ func (all Jumps) Span(info *js.StreamInfo) store.Span {
 	if span.Start > 0 {
 		span.Start = all.PositionOf(span.Start)
 	}
+	if span.End > 0 {
+		span.Skipped = all.PositionAfter(span.End) - all.PositionOf(span.End)
+	}
 	span.End = all.PositionAfter(span.End)
 	return span
 }

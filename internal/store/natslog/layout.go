@@ -7,18 +7,23 @@ import (
 	"time"
 
 	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
 )
 
 // The keys of a stream's metadata.
 const (
-	KeyPrefix      = "halley."
-	LayoutKey      = KeyPrefix + "layout"
-	LogKey         = KeyPrefix + "log"
-	CoverageKey    = KeyPrefix + "coverage"
-	WishesKey      = KeyPrefix + "wishes"
-	JumpsKey       = KeyPrefix + "jumps"
-	MovedToKey     = KeyPrefix + "moved-to"
-	RestoredAgeKey = KeyPrefix + "restored-age"
+	KeyPrefix   = "halley."
+	LayoutKey   = KeyPrefix + "layout"
+	LogKey      = KeyPrefix + "log"
+	CoverageKey = KeyPrefix + "coverage"
+	WishesKey   = KeyPrefix + "wishes"
+	JumpsKey    = KeyPrefix + "jumps"
+	MovedToKey  = KeyPrefix + "moved-to"
+	// DeferredAgeKey has the limit on age of a log in which nothing expires until a comet has set its own.
+	DeferredAgeKey = KeyPrefix + "restored-age"
+	// DefaultAgeKey is present if the comets have not set a limit on age, and so keep a higher one that they find.
+	DefaultAgeKey = KeyPrefix + "default-age"
 )
 
 // The values of [LayoutKey].
@@ -51,7 +56,7 @@ var ErrNoLog = errors.New("the store has no log")
 var (
 	ErrRestoring error = ClosedError("the log is closed, because a restore or a move into this store is running or was interrupted")
 	ErrMoving    error = ClosedError("the log is closed, because a move to another store is running or was interrupted")
-	ErrMoved     error = ClosedError("the log has moved, so use the new store")
+	ErrMoved     error = ClosedError(store.ErrMoved.Error())
 )
 
 // ClosedError says why a log is closed. Anybody may read it.
@@ -59,8 +64,20 @@ type ClosedError string
 
 func (e ClosedError) Error() string { return string(e) }
 
-// Is lets the error count as [ErrLayout].
-func (ClosedError) Is(target error) bool { return target == ErrLayout }
+// Is lets the error count as [ErrLayout], and [ErrMoved] as [store.ErrMoved].
+func (e ClosedError) Is(target error) bool {
+	return target == ErrLayout || (target == store.ErrMoved && error(e) == ErrMoved)
+}
+
+// MovedError is an [ErrMoved] with the details.
+type MovedError struct {
+	// Log is the ID of the log, and To the value of the setting for its new store.
+	Log, To string
+}
+
+func (e MovedError) Error() string { return fmt.Sprintf("%v: %.500s", ErrMoved, e.To) }
+
+func (MovedError) Unwrap() error { return ErrMoved }
 
 // Layout has the name of a log's stream, and the prefixes of its subjects.
 type Layout struct{ Stream, Log, Live string }
@@ -99,7 +116,7 @@ func CheckOpen(cfg js.StreamConfig) error {
 	case Moving:
 		return ErrMoving
 	case Moved:
-		return fmt.Errorf("%w: %.500s", ErrMoved, cfg.Metadata[MovedToKey])
+		return MovedError{Log: cfg.Metadata[LogKey], To: cfg.Metadata[MovedToKey]}
 	case "":
 		return fmt.Errorf("%w: the stream %s is not Halley's; name another log in the path of the store's URL", ErrLayout, cfg.Name)
 	default:
@@ -112,4 +129,10 @@ func CheckOpen(cfg js.StreamConfig) error {
 func IsClosed(cfg js.StreamConfig) bool {
 	_, isClosed := errors.AsType[ClosedError](CheckOpen(cfg))
 	return isClosed
+}
+
+// DeferredAge returns the limit on age that a log had, if that is lifted until a comet sets its own.
+func DeferredAge(maxAge time.Duration, metadata map[string]string) (age time.Duration, isDeferred bool) {
+	age, err := time.ParseDuration(metadata[DeferredAgeKey])
+	return age, err == nil && maxAge == 0
 }

@@ -53,12 +53,17 @@ func LeaderName(conn *nats.Conn, info *js.StreamInfo) string {
 // IsOwnNode reports whether a server's name is that of a node of Halley's own store.
 func IsOwnNode(name string) bool { return strings.HasPrefix(name, storetls.ServerPrefix) }
 
+// IsHeard reports whether the leader hears from a replica.
+func IsHeard(replica *js.PeerInfo) bool {
+	return !replica.Offline && replica.Active > 0 && replica.Active < leaderLease
+}
+
 // CountMissingNodes returns how many of a stream's nodes its leader does not hear from.
 func CountMissingNodes(info *js.StreamInfo) int {
 	missing := info.Config.Replicas - 1 // the leader does not list itself
 	if info.Cluster != nil {
 		for _, replica := range info.Cluster.Replicas {
-			if !replica.Offline && replica.Active > 0 && replica.Active < leaderLease {
+			if IsHeard(replica) {
 				missing--
 			}
 		}

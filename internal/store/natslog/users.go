@@ -45,3 +45,8 @@ func (l Layout) CheckUnused(conn *nats.Conn) error {
 	}
 	return err
 }
+
+// MayBeInUse is false only if it is certain that no comet uses the log.
+func (l Layout) MayBeInUse(conn *nats.Conn) bool {
+	return l.usersSubject(conn) == "" || l.CheckUnused(conn) != nil
+}

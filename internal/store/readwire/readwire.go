@@ -1,7 +1,10 @@
 // Package readwire is how a comet, or a command, asks a node of Halley's own store for records.
 //
-// The request is a [Request] as JSON, sent to the node's [Subject]. The answer has the form of NATS's answer to a direct
-// get: a message for each record, and a last one with a status. Each names the sequence number of the record before it.
+// The request is a [Request] as JSON, sent to the node's [Subject]. The answer is the records as [AppendRecord] packs them,
+// cut into messages of up to [PieceSize] bytes. Each has [OffsetHeader], and the last one also has a status.
+//
+// Comets and nodes of 0.10.0 do not know Request.Packed. Their answers have the form of NATS's answer to a direct get: a
+// message for each record, and a last one with a status. Each names the sequence number of the record before it.
 package readwire
 
 // Subject returns where the node of this name takes requests.
@@ -18,7 +21,15 @@ type Request struct {
 	// The answer ends with the record that reaches one of these limits.
 	MaxRecords int `json:"max_records"`
 	MaxBytes   int `json:"max_bytes"`
+	// Packed asks for packed records, which are many times faster than a message for each.
+	Packed bool `json:"packed"`
 }
+
+// PieceSize is small enough that a reader on a slow link sees the answer arrive.
+const PieceSize = 64 << 10
+
+// OffsetHeader is the number of bytes that the earlier messages of a packed answer had.
+const OffsetHeader = "Halley-Offset"
 
 // ThroughHeader is a sequence number in the last message of an answer.
 const ThroughHeader = "Halley-Through"
@@ -30,6 +41,7 @@ const (
 	// StatusLost means that the records after Request.After, up to ThroughHeader, are lost for good.
 	StatusLost = "410"
 	// StatusTooLarge means that the next record, at ThroughHeader, does not fit a message. A direct get can bring it.
+	// Packed answers never have this status.
 	StatusTooLarge = "413"
 	// StatusFailed means that the node cannot answer now. The header Description says why.
 	StatusFailed = "500"

@@ -4,6 +4,7 @@ package memstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sort"
 	"strconv"
 	"sync"
@@ -66,6 +67,11 @@ func (l *Log) MarkRestored() {
 	})
 }
 
+// Skip lets the positions jump, as a single node does at its start.
+func (l *Log) Skip() {
+	l.updateAndWake(func() { l.span.End, l.span.Skipped = l.span.End+1000, l.span.Skipped+1000 })
+}
+
 // Expire removes all but the newest records.
 func (l *Log) Expire(keep int) {
 	l.updateAndWake(func() {
@@ -103,7 +109,7 @@ func (l *Log) afterLocked(position uint64) []store.Record {
 type Conn struct {
 	log *Log
 	// guarded by the log's lock
-	cut, lagging bool
+	cut, lagging, moved bool
 }
 
 // Conn returns a new way to the log.
@@ -112,6 +118,9 @@ func (l *Log) Conn() *Conn { return &Conn{log: l} }
 // SetCut cuts this connection alone, or heals it.
 func (c *Conn) SetCut(cut bool) { c.log.updateAndWake(func() { c.cut = cut }) }
 
+// Strand makes this connection report for good that the log has moved.
+func (c *Conn) Strand() { c.log.updateAndWake(func() { c.moved = true }) }
+
 // SetLagging makes Follow hold back new records, or pass them on again.
 func (c *Conn) SetLagging(lagging bool) { c.log.updateAndWake(func() { c.lagging = lagging }) }
 
@@ -119,11 +128,14 @@ func (c *Conn) SetLagging(lagging bool) { c.log.updateAndWake(func() { c.lagging
 func (c *Conn) retryUntilDone(ctx context.Context, try func(l *Log) (done bool)) error {
 	for ctx.Err() == nil {
 		c.log.mu.Lock()
-		done := !c.cut && !c.log.down && try(c.log)
+		isMoved := c.moved && !c.cut
+		done := !c.cut && !c.moved && !c.log.down && try(c.log)
 		changed := c.log.changed
 		c.log.mu.Unlock()
 		if done {
 			return nil
+		} else if isMoved {
+			return store.ErrMoved
 		}
 		select {
 		case <-changed:
@@ -150,7 +162,7 @@ func (c *Conn) Append(ctx context.Context, key string, r store.Record) (uint64, 
 		if l.full {
 			return 0, store.ErrRefused
 		}
-		l.span.End++
+		l.span.End, l.span.Skipped = l.span.End+1, 0
 		r.Position, r.Time = l.span.End, time.Now()
 		l.records, l.keys[key] = append(l.records, r), r.Position
 		l.wakeLocked()
@@ -168,7 +180,10 @@ func (c *Conn) Follow(ctx context.Context, after uint64, deliver func(store.Reco
 			records, expired = l.afterLocked(after), after < l.span.Start || followed != l.span.Log
 			return !c.lagging && (expired || len(records) > 0)
 		})
-		if err != nil {
+		if errors.Is(err, store.ErrMoved) {
+			<-ctx.Done() // Follow outlasts all failures
+			return ctx.Err()
+		} else if err != nil {
 			return err
 		}
 		if expired {

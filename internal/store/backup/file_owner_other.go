@@ -1,0 +1,7 @@
+//go:build !unix
+
+package backup
+
+import "os"
+
+func chownLike(*os.File, string) {}
