@@ -3,8 +3,8 @@
 // Package released checks the promise of docs/reference/upgrade.md. What the last release offered to programs, scripts
 // and dashboards still works, unless the changelog gives the upgrade step. What any release stored can still be read.
 //
-// With the tag e2e, the tests compare this tree with the lists and fixtures in testdata/released, and need only Go.
-// With the tag full as well, they build the last release from the git history and run it in one cluster with this tree.
+// With the tag e2e, the tests compare this tree with the lists and fixtures in testdata/released. They also build the last
+// release from the git history, and upgrade a cluster from it under traffic. The tag full adds further mixed clusters.
 // testdata/released/README.md describes the files, and how -update regenerates them after a release.
 package released
 

@@ -16,9 +16,6 @@ import (
 
 const chatChannel = "/chat"
 
-// patientSessions are flags that keep a comet from ending a slow client's session on an overloaded machine.
-var patientSessions = []string{"--max-interval", "10m"}
-
 // During a rolling upgrade or a rollback, comets and balancers of two versions are one cluster.
 func TestMixedCluster(t *testing.T) {
 	t.Parallel()

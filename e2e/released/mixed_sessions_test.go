@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -18,20 +17,19 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-// During a rolling upgrade or a rollback, sessions move between comets of two versions, behind a balancer of either.
-func TestSessionsMoveBetweenVersions(t *testing.T) {
+// A drain moves sessions between comets of two versions, behind a balancer of either. TestRollingUpgradeLosesNothing has the
+// sessions that move because their comet stops.
+func TestDrainMovesSessionsBetweenVersions(t *testing.T) {
 	proc.NeedMachine(t)
 	old := lastRelease().programs(t)
 	for name, balancer := range map[string]programs{"old balancer": old, "new balancer": current(t)} {
-		for _, how := range []string{"stop", "drain"} {
-			t.Run("upgrade,"+name+","+how, func(t *testing.T) { testMoveBetween(t, old, current(t), balancer, how) })
-			t.Run("rollback,"+name+","+how, func(t *testing.T) { testMoveBetween(t, current(t), old, balancer, how) })
-		}
+		t.Run("upgrade,"+name, func(t *testing.T) { testMoveBetween(t, old, current(t), balancer) })
+		t.Run("rollback,"+name, func(t *testing.T) { testMoveBetween(t, current(t), old, balancer) })
 	}
 }
 
 // testMoveBetween has a polling client and a WebSocket client leave their comet, while numbers are published at the other.
-func testMoveBetween(t *testing.T, from, to, balancer programs, how string) {
+func testMoveBetween(t *testing.T, from, to, balancer programs) {
 	c := cloud.New(t)
 	source := launch(t, c, from, "comet", "serve", append(gossip(t, c, "source"), patientSessions...)...)
 	front := launch(t, c, balancer, "balancer", "serve", append(gossip(t, c, "front"), patientChecks...)...)
@@ -50,11 +48,7 @@ func testMoveBetween(t *testing.T, from, to, balancer programs, how string) {
 		want = append(want, number)
 	}
 	publish()
-	if how == "drain" {
-		balancer.run(t, "balancer", "drain", "source", "--admin", front.admin)
-	} else {
-		source.Signal(syscall.SIGTERM)
-	}
+	balancer.run(t, "balancer", "drain", "source", "--admin", front.admin)
 	await(t, "both sessions have moved", func() bool {
 		publish()
 		return strings.Contains(get(t, "http://"+target.admin+"/metrics"), `halley_comet_moves_total{direction="in",result="continued"} 2`)
