@@ -157,6 +157,7 @@ func measureBackups(t *testing.T, single []*node, note func(string, float64)) {
 	timed("check", "store-check", file)
 	folder := t.TempDir()
 	timed("restore into a stopped directory", "store-restore", folder, file)
+	timed("backup of a stopped directory", "store-backup", folder, file)
 	three := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
 	healthy(t, three...)
 	timed("restore into three nodes", "store-restore", urlsOf(three), file)
