@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -36,12 +37,27 @@ func Save(ctx context.Context, from Source, path string, progress Progress) (Sum
 // Send writes a backup into a stream. What a failure leaves there lacks its checksum, so no restore takes it.
 func Send(ctx context.Context, from Source, to io.Writer, progress Progress) (Summary, error) {
 	return from.copyTo(ctx, progress, func(c contents) (Summary, error) {
-		t, err := encode(to, c, progress)
-		if errors.Is(err, errOvertaken) {
+		// Expiry is most likely to overtake the start of a copy. That is held back, so that the backup can begin again.
+		sent := &noticingWriter{Writer: to}
+		held := bufio.NewWriterSize(sent, 1<<20)
+		t, err := encode(held, c, progress)
+		if errors.Is(err, errOvertaken) && sent.hasBegun {
 			return Summary{}, errors.New(err.Error() + ", and a stream cannot begin again; repeat the backup, or write it to a file")
+		} else if err != nil {
+			return Summary{}, err
 		}
-		return c.summary(t), err
+		return c.summary(t), held.Flush()
 	})
+}
+
+type noticingWriter struct {
+	io.Writer
+	hasBegun bool
+}
+
+func (w *noticingWriter) Write(p []byte) (int, error) {
+	w.hasBegun = true
+	return w.Writer.Write(p)
 }
 
 // maxSaves is how often a backup begins, if the oldest messages expire before it has copied them.

@@ -2,6 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -186,4 +189,30 @@ func TestBackupFailsIfTheLogIsRestoredMeanwhile(t *testing.T) {
 		mustDo(t, from.alter(info.Config))
 	}))
 	mustFail(t, err, "was replaced")
+}
+
+// overtakenSource is a log whose first copy fails after a message of so many random bytes.
+type overtakenSource int
+
+func (size overtakenSource) copyTo(ctx context.Context, progress Progress, write func(contents) (Summary, error)) (Summary, error) {
+	f := must(Open(ctx, fixture+".backup", progress))
+	defer f.Close()
+	message := make([]byte, size)
+	rand.Read(message)
+	s, err := write(contents{f.contents.header, func(visit func(record) error) error {
+		return cmp.Or(visit(record{Sequence: f.contents.First, Subject: []byte("a"), Message: message}), errOvertaken)
+	}})
+	if errors.Is(err, errOvertaken) {
+		return write(f.contents)
+	}
+	return s, err
+}
+
+func TestStreamBeginsAgainOnlyBeforeItsFirstByte(t *testing.T) {
+	t.Parallel()
+	var stream bytes.Buffer
+	must(Send(t.Context(), overtakenSource(200<<10), &stream, noProgress))
+	must(Check(&stream, noProgress))
+	_, err := Send(t.Context(), overtakenSource(2<<20), &stream, noProgress)
+	mustFail(t, err, "a stream cannot begin again")
 }

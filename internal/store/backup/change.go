@@ -21,6 +21,9 @@ type stamp struct {
 	state, closer, transfer string // empty while the log is open
 }
 
+// pastStamp is that of no log, and stands for a state that the link has changed itself.
+var pastStamp = stamp{state: "past"}
+
 func stampOf(info *js.StreamInfo) stamp {
 	if info == nil {
 		return stamp{}
@@ -47,7 +50,7 @@ func (l *link) adopt(info *js.StreamInfo) error {
 }
 
 func (l *link) mayChange(now stamp) bool {
-	return now == l.found || now.closer == l.id || now == stamp{}
+	return now == l.found || now.closer == l.id
 }
 
 // lookBeforeChange returns the present stamp. NATS cannot change a stream conditionally, so a response that has taken long
@@ -76,7 +79,7 @@ func (l *link) update(ctx context.Context, cfg js.StreamConfig) error {
 		return natslog.Call(ctx, l.conn, "UPDATE", cfg.Name, cfg, nil)
 	})
 	if err == nil && cfg.Name == l.Stream {
-		l.found = stamp{} // that state is past
+		l.found = pastStamp
 	}
 	return err
 }
@@ -93,6 +96,9 @@ func (l *link) deleteIfThere(ctx context.Context, stream string) (wasThere bool,
 			return err
 		} else if !l.mayChange(now) {
 			return errInterfered
+		}
+		if stream == l.Stream {
+			l.found = stamp{} // also if the response is lost
 		}
 		return natslog.Call(ctx, l.conn, "DELETE", stream, nil, nil)
 	})

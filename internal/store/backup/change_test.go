@@ -81,3 +81,16 @@ func TestSuspendedMoveDoesNotOpenALogThatAnotherHasClosed(t *testing.T) {
 		t.Errorf("got the error %v and the log %+v, want that it stays %+v", err, stampOf(s.info()), stampOf(closed))
 	}
 }
+
+// The trial load of the first command has the name of the second one's guard, without which comets would begin an empty log.
+func TestSuspendedRestoreLeavesAnotherOnesGuardAlone(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	s.fill(3)
+	f, old, first, second := s.save(), s.info(), s.adoptingLink(), s.link()
+	must(second.vacate(t.Context(), acceptAny, func() error { return nil }))
+	err := first.tryLoad(t.Context(), f.contents, old.Config)
+	if guard := must(second.findGuard(t.Context())); !errors.Is(err, errInterfered) || guard == nil {
+		t.Errorf("got the error %v and the guard %v, want %v and that the guard stays", err, guard, errInterfered)
+	}
+}

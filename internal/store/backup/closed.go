@@ -46,6 +46,14 @@ func opened(cfg js.StreamConfig) js.StreamConfig {
 	return cfg
 }
 
+// deferExpiry lifts a log's limit on age until a comet sets it again, and notes what it was.
+func deferExpiry(cfg *js.StreamConfig, maxAge time.Duration) {
+	cfg.MaxAge = 0
+	if maxAge > 0 {
+		cfg.Metadata[natslog.DeferredAgeKey] = maxAge.String()
+	}
+}
+
 func layoutOf(cfg js.StreamConfig) natslog.Layout {
 	return natslog.LayoutOf(strings.TrimPrefix(cfg.Name, natslog.StreamPrefix))
 }

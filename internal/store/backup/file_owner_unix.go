@@ -9,7 +9,7 @@ import (
 )
 
 // chownLike keeps root from leaving a file at a path that the nightly job's user can neither restore nor replace. That user
-// owns the earlier backup there, or else the folder.
+// owns the earlier backup there, or else the folder, or is in the folder's group.
 func chownLike(f *os.File, path string) {
 	if os.Geteuid() != 0 {
 		return
@@ -20,5 +20,10 @@ func chownLike(f *os.File, path string) {
 			_ = f.Chown(int(stat.Uid), int(stat.Gid)) // a share may have no owners
 			return
 		}
+	}
+	var folder syscall.Stat_t
+	isSharedFolder := syscall.Stat(filepath.Dir(path), &folder) == nil && folder.Gid != 0 && folder.Mode&syscall.S_IWGRP != 0
+	if isSharedFolder && f.Chown(-1, int(folder.Gid)) == nil {
+		_ = f.Chmod(0o640)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,7 +30,7 @@ func writeFile(path string, c contents, progress Progress) (s Summary, err error
 		return s, err
 	}
 	f, err := createPartial(filepath.Dir(path))
-	if err != nil && exists { // the file may be writable although its folder is not, as if only the file is mounted
+	if exists && isRefusal(err) { // the file may be writable although its folder is not, as if only the file is mounted
 		f, err = createPartial(os.TempDir())
 	}
 	if err != nil {
@@ -44,7 +45,7 @@ func writeFile(path string, c contents, progress Progress) (s Summary, err error
 		_ = os.Remove(f.Name()) // otherwise a later backup does that
 		return s, err
 	}
-	return s, putInPlace(f.Name(), path)
+	return s, putInPlace(f.Name(), path, progress)
 }
 
 // findReplaceable returns the file that a path leads to. It fails unless that is missing, empty or a backup.
@@ -93,14 +94,25 @@ func checkFile(path string, progress Progress) (Summary, error) {
 	return Check(f, progress)
 }
 
-// putInPlace renames a whole backup, or copies it where that is impossible.
-func putInPlace(partial, path string) error {
-	if os.Rename(partial, path) != nil {
-		if err := copyFile(partial, path); err != nil {
-			return fmt.Errorf("%w; the new backup is in %s, so move it elsewhere", err, partial)
+// isRefusal reports whether a file system does not offer an operation here. After other errors, such as a full disk, overwriting
+// the earlier backup could fail halfway.
+func isRefusal(err error) bool {
+	refusals := []error{fs.ErrPermission, errors.ErrUnsupported, syscall.EROFS, syscall.EXDEV, syscall.EBUSY}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
+}
+
+// putInPlace renames a whole backup, or copies it where that is not offered.
+func putInPlace(partial, path string, progress Progress) error {
+	err := os.Rename(partial, path)
+	if isRefusal(err) {
+		if err = copyFile(partial, path); err == nil {
+			_, err = checkFile(path, progress)
 		}
-		_ = os.Remove(partial) // otherwise a later backup does that
 	}
+	if err != nil {
+		return fmt.Errorf("%w; the new backup is in %s, so move it elsewhere", err, partial)
+	}
+	_ = os.Remove(partial) // it is only there after a copy, and otherwise a later backup removes it
 	folder, err := os.Open(filepath.Dir(path))
 	if errors.Is(err, fs.ErrPermission) { // a folder for uploads may not be readable
 		return nil

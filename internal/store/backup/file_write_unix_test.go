@@ -82,3 +82,28 @@ func TestRootGivesItsBackupToTheUserOfTheNightlyJob(t *testing.T) {
 		}
 	}
 }
+
+// Kubernetes gives a job its volume in this way.
+func TestRootSharesItsBackupWithTheGroupThatWritesTheFolder(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "root")
+	const group = 65534
+	for mode, want := range map[os.FileMode]os.FileMode{0o775: 0o640, 0o755: 0o600} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "backup")
+		mustDo(t, errors.Join(os.Chown(dir, 0, group), os.Chmod(dir, mode)))
+		writeFixture(t, file)
+		if info := must(os.Stat(file)); info.Mode() != want || (info.Sys().(*syscall.Stat_t).Gid == group) != (want == 0o640) {
+			t.Errorf("in a folder of the mode %v, the backup has %+v, want the mode %v", mode, info.Sys(), want)
+		}
+	}
+}
+
+func TestEarlierBackupIsNotOverwrittenOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[syscall.Errno]bool{syscall.ENOSPC: false, syscall.EDQUOT: false, syscall.EIO: false, syscall.ENOSYS: true, syscall.EBUSY: true} {
+		if got := isRefusal(&os.LinkError{Err: cause}); got != want {
+			t.Errorf("after %q, the backup is copied over the earlier one: %t, want %t", cause, got, want)
+		}
+	}
+}

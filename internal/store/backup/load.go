@@ -86,7 +86,7 @@ func (l *link) checkConversion(ctx context.Context) error {
 func (l *link) configFor(h header, template js.StreamConfig) js.StreamConfig {
 	cfg := template
 	cfg.FirstSeq, cfg.Metadata, cfg.Duplicates = h.First, maps.Clone(h.Metadata), natslog.DuplicateWindow
-	cfg.MaxAge, cfg.MaxBytes = 0, h.MaxBytes
+	cfg.MaxBytes = h.MaxBytes
 	cfg.MaxConsumers = -1 // A cluster of NATS 2.11 does not fill in this default, and would refuse each update.
 	// NATS would hold the keys in memory for nobody: a temporary node reads them again at its next start, and a follower holds
 	// the key of each record that it copies for the whole window, however old the record is.
@@ -96,9 +96,7 @@ func (l *link) configFor(h header, template js.StreamConfig) js.StreamConfig {
 	if h.MaxBytes > 0 { // each record's subject has the name of the log
 		cfg.MaxBytes += int64(max(0, len(l.address.LogName())-len(h.Log))) * int64(h.Last+1-h.First)
 	}
-	if h.MaxAge > 0 {
-		cfg.Metadata[natslog.DeferredAgeKey] = h.MaxAge.String()
-	}
+	deferExpiry(&cfg, h.MaxAge)
 	cfg.Metadata[transferKey] = rand.Text()
 	return l.closed(cfg, natslog.Restoring)
 }

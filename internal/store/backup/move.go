@@ -135,7 +135,9 @@ func (m move) closeSource(ctx context.Context) (*js.StreamInfo, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := m.source.update(ctx, m.source.closed(info.Config, natslog.Moving)); err != nil {
+		cfg := m.source.closed(info.Config, natslog.Moving)
+		deferExpiry(&cfg, cfg.MaxAge) // or it could overtake a slow copy
+		if err := m.source.update(ctx, cfg); err != nil {
 			return nil, err
 		}
 		// One replica is enough, so that a log can leave a store that has lost a node. An account may allow only its usual number.
@@ -183,10 +185,7 @@ func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, er
 	if err := m.target.adopt(info); err != nil {
 		return Summary{}, explain("the new store", err)
 	}
-	info.Config.MaxAge, info.Config.Duplicates = moved.Config.MaxAge, moved.Config.Duplicates
-	if info.Config.MaxAge > 0 {
-		delete(info.Config.Metadata, natslog.DeferredAgeKey)
-	}
+	info.Config.Duplicates = moved.Config.Duplicates
 	if err := m.target.open(ctx, info.Config); err != nil {
 		return Summary{}, fmt.Errorf("opening the new store: %w; repeat the move", err)
 	}

@@ -168,3 +168,17 @@ func TestLogThatHasGrownFromACopyDoesNotReplaceTheMovedOne(t *testing.T) {
 	grown.fill(10)
 	mustFail(t, grown.moveTo(from), "or a copy of it")
 }
+
+func TestNothingExpiresWhileALogMoves(t *testing.T) {
+	t.Parallel()
+	from := newNode(t)
+	from.fill(3)
+	s := must(Move(t.Context(), from.Address, newNode(t).Address, "", at("loading", func() {
+		if age := from.info().Config.MaxAge; age != 0 {
+			t.Errorf("the old store has the limit %v, want none", age)
+		}
+	})))
+	if s.MaxAgeSeconds != jetstream.DefaultMaxAge.Seconds() {
+		t.Errorf("got %+v, want the former limit", s)
+	}
+}

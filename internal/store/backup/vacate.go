@@ -111,7 +111,7 @@ func (l *link) awaitSettled(ctx context.Context, wasOpen, isRepeat bool) (old *j
 	}
 	if old, err = l.info(ctx); err != nil {
 		return nil, nil, err
-	} else if !l.mayChange(stampOf(old)) || (wasOpen && old == nil) {
+	} else if !l.mayChange(stampOf(old)) {
 		return nil, nil, errInterfered
 	}
 	isGone := isRepeat && (old == nil || isUnusedCopy(old))

@@ -195,6 +195,32 @@ func TestRestoreWaitsForABusyLeaderWhileItsNodesAdvance(t *testing.T) {
 	}
 }
 
+func TestRestoreWaitsForANodeThatSyncsALargeLog(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l := s.link()
+	l.patience, l.firstSilence = 0, retryPause
+	n := loadedBy(l)
+	n.info.State.Bytes = 1 << 30
+	delete(n.disks, nodeA)
+	n.serve(s)
+	synced, rounds := make(chan struct{}), 0
+	s.script(readwire.VerifySubject(nodeA), func([]byte) any {
+		select {
+		case <-synced:
+		case <-t.Context().Done():
+		}
+		return whole
+	})
+	l.progress = func(string, uint64, uint64) {
+		if rounds++; rounds == 3 {
+			close(synced)
+		}
+	}
+	_, err := l.verify(t.Context(), vacancy{}, whole)
+	mustDo(t, err)
+}
+
 func TestEachAttemptWaitsLongerThanTheLast(t *testing.T) {
 	t.Parallel()
 	l := newPlainNATS(t).link()

@@ -80,7 +80,13 @@ func (l *Log) LiftMaxAge(key string) error {
 	if err := WriteFile(filepath.Join(l.dir, metaName), meta); err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(l.dir, metaSumName), []byte(metaSum(l.stream, meta)))
+	// NATS refuses the stream without the new checksum. It is written in place, which also works on a full disk.
+	f, err := os.OpenFile(filepath.Join(l.dir, metaSumName), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(metaSum(l.stream, meta))
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // metaSum returns the content of meta.sum.
