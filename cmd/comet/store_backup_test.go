@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -59,6 +60,7 @@ func TestStoreBackupCheckAndRestore(t *testing.T) {
 		"only --replace deletes":                         {"store-restore", dir, file},
 		"also give its FILE":                             {"store-restore", dir},
 		"like nats://host:4222":                          {"store-restore", "127.0.0.1:4222", file},
+		"not a stream":                                   {"store-move", dir, "-"},
 		"not the directory of a store":                   {"store-backup", restored, file},
 	} {
 		if c := finish(t, args...); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
@@ -78,7 +80,7 @@ func TestStoreMove(t *testing.T) {
 	addr := testenv.Addr(t)
 	node := start(t, nil, nil, "store", "--listen", addr, "--store-dir", t.TempDir())
 	node.says(node.stderr, `"msg":"listening"`)
-	mustPrint(t, "without --store-dir:\n\n    --store nats://"+addr+"\n", "store-move", dir, "nats://"+addr)
+	mustPrint(t, "in place of the former one:\n\n    --store nats://"+addr+"\n", "store-move", dir, "nats://"+addr)
 	mustPrint(t, `"setting":"store","value":"nats://CREDENTIALS@`+addr+`"`, "store-move", "--json", dir, "nats://u:s3cret@"+addr)
 	mustPrint(t, "The old store, "+dir+", still holds the messages", "store-move", dir, "nats://"+addr)
 	m.says(m.stderr, "this comet follows it")
@@ -93,7 +95,8 @@ func TestStoreMove(t *testing.T) {
 func TestCometThatCannotFollowAMoveSaysSo(t *testing.T) {
 	t.Parallel()
 	m, dir := serveOneMessage(t)
-	mustPrint(t, "--store-dir ", "store-move", dir, t.TempDir())
+	mustPrint(t, "cannot follow it, because the new store has no URL", "store-move", dir, t.TempDir())
+	m.says(m.stderr, "this comet cannot follow it")
 	m.until("/readyz says that the log has moved", func() bool {
 		status, body := m.get("/readyz")
 		return status == http.StatusOK && strings.Contains(body, "the log has moved")
@@ -120,6 +123,18 @@ func TestBackupOfAStoppedDirectory(t *testing.T) {
 	if c := finish(t, "store-backup", dir, file+"2"); c.wait() != cli.ExitDone || !strings.Contains(c.stderr.String(), "only the other nodes have") {
 		t.Errorf("one of three nodes into a new file: got the status %d and %q", c.wait(), c.stderr)
 	}
+
+	block := valueOf(filepath.Glob(filepath.Join(streamsFolder(dir), "*", "msgs", "*.blk")))
+	if err := errors.Join(os.WriteFile(block[len(block)-1], []byte("damaged"), 0o600), os.WriteFile(nodeFile, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if c := finish(t, "store-backup", dir, file); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), "named mend") {
+		t.Errorf("a damaged directory: got the status %d and %q", c.wait(), c.stderr)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "mend"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustPrint(t, "messages:   0\n", "store-backup", dir, file+"3")
 }
 
 func TestInterruptedRestoreFails(t *testing.T) {

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -36,6 +39,23 @@ func TestStoreRestore(t *testing.T) {
 		if c := finish(t, "store-restore", arg); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
 			t.Errorf("%s: %s", arg, c.stderr)
 		}
+	}
+}
+
+func TestRestoreOfAnOldDirectorySaysToRaiseTheLimit(t *testing.T) {
+	t.Parallel()
+	m, dir := serveOneMessage(t)
+	m.stop()
+	// A real limit would have to pass first, and the message might expire before the stop.
+	stream := logfiles.Open(filepath.Join(streamsFolder(dir), "halley-default"), false)
+	path := filepath.Join(streamsFolder(dir), "halley-default", "meta.inf")
+	meta := bytes.Replace(valueOf(stream.ReadMeta()), []byte(`"max_age":86400000000000`), []byte(`"max_age":1`), 1)
+	if err := errors.Join(os.WriteFile(path, meta, 0o600), os.Chtimes(path, time.Time{}, time.Now().Add(time.Minute))); err != nil {
+		t.Fatal(err)
+	}
+	c := finish(t, "store-restore", dir)
+	if c.wait() != cli.ExitDone || !strings.Contains(c.stdout.String(), "has 1 messages") || !strings.Contains(c.stderr.String(), "raise that setting") {
+		t.Errorf("got the status %d, %q and %q", c.wait(), c.stdout, c.stderr)
 	}
 }
 

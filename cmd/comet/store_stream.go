@@ -22,14 +22,21 @@ func isStream(path string) bool {
 
 // isStandardOutput also knows the other names of that, such as /dev/stdout.
 func isStandardOutput(path string, stdout io.Writer) bool {
-	f, isFile := stdout.(*os.File)
-	if path == standardStream || !isFile {
-		return path == standardStream
+	return path == standardStream || isSameFile(path, stdout)
+}
+
+func isSameFile(path string, w io.Writer) bool {
+	f, isFile := w.(*os.File)
+	if !isFile {
+		return false
 	}
 	own, noOwn := f.Stat()
 	named, noNamed := os.Stat(path)
 	return cmp.Or(noOwn, noNamed) == nil && os.SameFile(own, named)
 }
+
+// isTerminal tells a terminal from the null device, which schedulers give to their jobs.
+func isTerminal(w io.Writer) bool { return cli.IsTerminal(w) && !isSameFile(os.DevNull, w) }
 
 // untilInterrupted returns when ctx ends, also if work waits for the other end of a pipe, which nothing can interrupt. The
 // program is about to exit then.
@@ -54,7 +61,7 @@ func readBackup[T any](ctx context.Context, name string, stdin io.Reader, read f
 	return untilInterrupted(ctx, func() (result T, err error) {
 		in := stdin
 		if name == standardStream {
-			if f, isFile := stdin.(*os.File); isFile && cli.IsTerminal(f) {
+			if f, isFile := stdin.(*os.File); isFile && isTerminal(f) {
 				return result, cli.Usagef("a backup cannot be typed; give its file, or a pipe as standard input")
 			}
 			name = "standard input"

@@ -14,7 +14,7 @@ import (
 )
 
 // markRestored does what comet store-restore does without a file.
-func markRestored(t *testing.T, cfg Config) (uint64, error) {
+func markRestored(t *testing.T, cfg Config) (backup.Summary, error) {
 	return backup.MarkRestored(t.Context(), cfg.address(), false, func(string, uint64, uint64) {})
 }
 

@@ -3,15 +3,12 @@ package jetstream
 import (
 	"context"
 	"errors"
-	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	js "github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
@@ -37,63 +34,75 @@ func (s *Store) noteReached() {
 	r.homeCheckAt = time.Now().Add(leaderTimeout)
 	if r.movedTo != "" && time.Since(r.warned) >= followWarnPeriod {
 		r.warned = time.Now()
-		s.logger.Warn("the log has moved, and this comet follows it; set store to the new store before you remove the old one", zap.String("store", r.movedTo))
+		s.logger.Warn("the log has moved, and this comet follows it; restart the comet with this --store before you stop the old store", zap.String("store", r.movedTo))
 	}
 }
 
 // reroute changes the route if a failure means that the log is elsewhere, and this comet finds it there. Since a comet creates a
 // log wherever it finds none, it only goes to a store that is shown to have the right one.
 func (s *Store) reroute(ctx context.Context, failure error, turn int) (hasChanged bool) {
-	r, home := &s.route, s.cfg.address()
 	moved, hasMoved := errors.AsType[natslog.MovedError](failure)
-	isMovedLog := func(info *js.StreamInfo) bool { return info.Config.Metadata[natslog.LogKey] == moved.Log }
-	if hasMoved {
-		isSuccessor := func(info *js.StreamInfo) bool {
-			return isMovedLog(info) && info.Config.Metadata[natslog.MovedToKey] != moved.To // the address may lead back
-		}
-		if next, ok := followableAddress(home, moved.To); ok && s.hasLog(ctx, next, turn, isSuccessor) {
-			*r = route{address: next, movedTo: moved.To, homeCheckAt: time.Now().Add(leaderTimeout)}
-			if slices.Equal(next.URLs, home.URLs) {
-				*r = route{address: home}
-			}
-			return true
-		}
+	if !hasMoved {
+		return !time.Now().Before(s.route.homeCheckAt) && s.returnHome(ctx, "", turn)
 	}
-	if r.movedTo == "" || (!hasMoved && time.Now().Before(r.homeCheckAt)) {
+	err := s.followMove(ctx, moved, turn)
+	if err == nil || s.returnHome(ctx, moved.Log, turn) {
+		return true
+	}
+	if time.Since(s.route.warned) >= followWarnPeriod {
+		s.route.warned = time.Now()
+		s.logger.Warn("the log has moved, and this comet cannot follow it; restart the comet with the new store", zap.String("store", moved.To), zap.Error(err))
+	}
+	return false
+}
+
+func (s *Store) followMove(ctx context.Context, moved natslog.MovedError, turn int) error {
+	home := s.cfg.address()
+	next, err := home.Follow(moved.To)
+	if err != nil {
+		return err
+	}
+	err = s.findLog(ctx, next, turn, func(info *js.StreamInfo) bool {
+		isOldStore := info.Config.Metadata[natslog.MovedToKey] == moved.To
+		return info.Config.Metadata[natslog.LogKey] == moved.Log && !isOldStore
+	})
+	if err == nil && slices.Equal(next.URLs, home.URLs) {
+		s.route = route{address: home}
+	} else if err == nil {
+		s.route = route{address: next, movedTo: moved.To, homeCheckAt: time.Now().Add(leaderTimeout)}
+	}
+	return err
+}
+
+// returnHome goes back to the configured store if that has the log with an ID, which may be empty. It also does so if the
+// operator has restored that store, in place of the one that fails.
+func (s *Store) returnHome(ctx context.Context, log string, turn int) (hasReturned bool) {
+	if s.route.movedTo == "" {
 		return false
 	}
-	// The log may have come back, or the operator may have restored the configured store in place of the one that fails.
-	isBack := s.hasLog(ctx, home, turn, func(info *js.StreamInfo) bool {
+	home := s.cfg.address()
+	err := s.findLog(ctx, home, turn, func(info *js.StreamInfo) bool {
 		jumps, _ := natslog.ParseJumps(info.Config)
-		return natslog.CheckOpen(info.Config) == nil && ((hasMoved && isMovedLog(info)) || jumps.HasMarkAbove(s.highest.Load()))
+		isWanted := info.Config.Metadata[natslog.LogKey] == log || jumps.HasMarkAbove(s.highest.Load())
+		return isWanted && natslog.CheckOpen(info.Config) == nil
 	})
-	r.homeCheckAt = time.Now().Add(leaderTimeout)
-	if isBack {
-		*r = route{address: home}
+	s.route.homeCheckAt = time.Now().Add(leaderTimeout)
+	if err == nil {
+		s.route = route{address: home}
 	}
-	return isBack
+	return err == nil
 }
 
-// followableAddress returns the address for a list of URLs, if that needs nothing but the cloud's secrets. The configured
-// credentials are for the configured store, so they go to no other.
-func followableAddress(home natslog.Address, urls string) (next natslog.Address, ok bool) {
-	next = natslog.Address{URLs: strings.Split(urls, ","), Secrets: home.Secrets}
-	var mistakes invalid.Errors
-	next.Check(&mistakes)
-	needsLogin := slices.ContainsFunc(next.URLs, func(raw string) bool {
-		u, err := url.Parse(raw)
-		return err != nil || u.User != nil
-	})
-	return next, mistakes.Err() == nil && !needsLogin && next.LogName() == home.LogName()
-}
-
-// hasLog reports whether a node at an address responds, and has a log that is wanted.
-func (s *Store) hasLog(ctx context.Context, address natslog.Address, turn int, isWanted func(*js.StreamInfo) bool) bool {
+// findLog fails unless a node at an address responds, and has a log that is wanted.
+func (s *Store) findLog(ctx context.Context, address natslog.Address, turn int, isWanted func(*js.StreamInfo) bool) error {
 	conn, err := address.Dial(ctx, turn, func(error) {})
 	if err != nil {
-		return false
+		return err
 	}
 	defer conn.Close()
 	var info js.StreamInfo
-	return s.callStreamAPI(ctx, conn, "INFO", nil, &info) == nil && isWanted(&info)
+	if err := s.callStreamAPI(ctx, conn, "INFO", nil, &info); err != nil || isWanted(&info) {
+		return err
+	}
+	return errors.New("the store at that address does not have the moved log")
 }

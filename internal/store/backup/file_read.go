@@ -51,7 +51,7 @@ func Open(ctx context.Context, path string, progress Progress) (*File, error) {
 func Receive(r io.Reader, folder string, progress Progress) (*File, error) {
 	f, err := os.CreateTemp(folder, partialPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("a stream must be kept for a while, so set TMPDIR to a folder with room for it: %w", err)
+		return nil, fmt.Errorf("piped input needs a temporary file in the store's directory, or without one in TMPDIR: %w", err)
 	}
 	if err := os.Remove(f.Name()); err != nil {
 		f.Close()

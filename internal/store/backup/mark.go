@@ -13,16 +13,16 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// MarkRestored makes a log safe for clients although it may lack messages that they have seen, and returns the number of its
-// messages. Those keep their positions, and new ones get positions above all that were issued. It waits for nodes that are starting.
+// MarkRestored makes a log safe for clients although it may lack messages that they have seen, and says what it holds. Its
+// messages keep their positions, and new ones get positions above all that were issued. It waits for nodes that are starting.
 //
 // An open log is one from a copied directory, and no comet may use it yet. A log that a restore or a move has left closed is
 // opened, and if the restore had deleted it, comets begin an empty one. Either can lose messages, so without force there is
 // only an error that says what to do.
-func MarkRestored(ctx context.Context, address natslog.Address, force bool, progress Progress) (messages uint64, err error) {
+func MarkRestored(ctx context.Context, address natslog.Address, force bool, progress Progress) (s Summary, err error) {
 	l, err := newLink(address, progress)
 	if err != nil {
-		return 0, err
+		return s, err
 	}
 	defer l.close()
 	info, err := l.existingInfo(ctx)
@@ -47,18 +47,18 @@ func MarkRestored(ctx context.Context, address natslog.Address, force bool, prog
 	}
 	switch {
 	case err != nil:
-		return 0, err
+		return s, err
 	case info != nil && natslog.CheckLeader(info) != nil: // a follower may not have all of a copy yet
-		return 0, fmt.Errorf("%w; try again, or restore a backup", natslog.CheckLeader(info))
+		return s, fmt.Errorf("%w; try again, or restore a backup", natslog.CheckLeader(info))
 	case info == nil || (isUnusedCopy(info) && info.State.Msgs == 0): // a cluster may have the rest of an upload
 		if err := l.delete(ctx, l.Stream); err != nil {
-			return 0, err
+			return s, err
 		}
-		return 0, l.delete(ctx, l.helperStream())
+		return s, l.delete(ctx, l.helperStream())
 	case isClosed:
 		sleep.For(ctx, natslog.ClosedTime) // the log may only just have been closed
 	}
-	return info.State.Msgs, l.markAndOpen(ctx, info, 0)
+	return summaryOf(info), l.markAndOpen(ctx, info, 0)
 }
 
 // markAndOpen marks a log as restored, with new positions above issued, and opens it if it is closed.

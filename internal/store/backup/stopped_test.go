@@ -139,6 +139,12 @@ func TestBackupOfAStoppedNodeFailsAtDamage(t *testing.T) {
 	_, err = saveStopped(t, s.dir, noProgress)
 	mustFail(t, err, "the log is damaged")
 
+	salvaged := stoppedIn(s.dir)
+	salvaged.MayBeDamaged = true
+	if got := must(Save(t.Context(), salvaged, filepath.Join(t.TempDir(), "backup"), noProgress)); got.Messages != 2499 || !got.HasHoles {
+		t.Errorf("got %+v, want the 2499 intact messages and a hole", got)
+	}
+
 	// The node leaves a hole, which a backup may have.
 	nodeOn(t, s.dir).stop()
 	if f := must(saveStopped(t, s.dir, noProgress)); f.Messages != 2499 || !f.HasHoles {

@@ -49,6 +49,23 @@ func (a Address) Check(errs *invalid.Errors) {
 	})
 }
 
+// Follow returns the address of the store to which this one's log has moved, if that needs nothing but the cloud's secrets. The
+// other credentials are meant for this store, so they go to no other.
+func (a Address) Follow(urls string) (Address, error) {
+	next := Address{URLs: strings.Split(urls, ","), Secrets: a.Secrets}
+	for _, raw := range next.URLs {
+		switch u, name, err := parseURL(raw); {
+		case err != nil:
+			return next, errors.New("the new store has no URL")
+		case u.User != nil:
+			return next, errors.New("the new store needs credentials")
+		case name != a.LogName():
+			return next, errors.New("the log has another name in the new store")
+		}
+	}
+	return next, nil
+}
+
 // DefaultName is that of a log whose URL has no path.
 const DefaultName = "default"
 
