@@ -35,8 +35,8 @@ func TestCometFollowsOnlyToAStoreThatNeedsNothingButTheSecrets(t *testing.T) {
 	for urls, want := range map[string]bool{
 		"nats://a/shop,nats://b/shop": true, "nats://a/other": false, "nats://CREDENTIALS@a/shop": false, "/var/lib/store": false,
 	} {
-		if next, ok := followableAddress(home, urls); ok != want || !slices.Equal(next.Secrets, secrets) {
-			t.Errorf("%s: got %+v and %t, want the secrets and %t", urls, next, ok, want)
+		if next, err := home.Follow(urls); (err == nil) != want || !slices.Equal(next.Secrets, secrets) {
+			t.Errorf("%s: got %+v and the error %v; want the secrets, and a success: %t", urls, next, err, want)
 		}
 	}
 }

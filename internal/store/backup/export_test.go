@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // slowLink leads to a node whose responses come at 0.5 Mbit/s.
@@ -36,6 +37,7 @@ func (c slowConn) Read(p []byte) (int, error) {
 // The large message takes longer than a ping may, and than the first attempt would. NATS waits less long for the next chunk
 // of the upload.
 func TestMoveOverASlowLink(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	from, to := newNode(t), newNode(t)
 	must(from.fill(100).Append(t.Context(), "", store.Record{Channel: "/a/b", Message: bytes.Repeat([]byte("x"), 400_000)}))

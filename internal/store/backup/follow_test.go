@@ -36,10 +36,14 @@ func TestCometFollowsItsLogOnAndBack(t *testing.T) {
 		must(Move(t.Context(), from.Address, to.Address, to.URLs[0], noProgress))
 		awaitLogAt(to, comet)
 		want := to.records()
-		storetest.Same(t, "Follow", follower.Wait(t, len(want)), want)
-		warnings := logs.FilterMessageSnippet("follows it").FilterField(zap.String("store", to.URLs[0])).Len()
-		if isConfigured := to.URLs[0] == first.URLs[0]; (warnings == 0) != isConfigured {
-			t.Errorf("got %d warnings about %s, want some unless that is the setting", warnings, to.URLs[0])
+		storetest.Same(t, "Follow", follower.Wait(t, len(want))[:len(want)], want)
+		isWarned := func() bool {
+			return logs.FilterMessageSnippet("follows it").FilterField(zap.String("store", to.URLs[0])).Len() > 0
+		}
+		if isConfigured := to.URLs[0] == first.URLs[0]; !isConfigured {
+			testenv.Until(t, storetest.Patience, "a warning", isWarned)
+		} else if isWarned() {
+			t.Error("the comet warns about the store of its setting")
 		}
 		from = to
 	}

@@ -85,7 +85,7 @@ func decode(r io.Reader, use func(contents) error) error {
 	defer unpacked.Close()
 	finish := func(failure error) error {
 		_, _ = io.Copy(io.Discard, summed) // body has the error
-		if body.err != io.EOF {
+		if !errors.Is(body.err, io.EOF) {
 			return body.err
 		} else if stated, _ := in.Peek(in.Buffered()); !bytes.Equal(stated, sum.Sum(nil)) {
 			return errChanged

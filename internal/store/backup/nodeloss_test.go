@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -43,6 +44,7 @@ func TestRestoreGoesOnWithoutANodeThatHasDied(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	looks := 0
+	l.firstSilence = storetest.Patience
 	l.patience, l.progress = 0, func(step string, _, _ uint64) {
 		if step == "waiting for all nodes" {
 			if looks++; looks == 3 {

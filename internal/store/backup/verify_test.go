@@ -174,7 +174,7 @@ func TestRestoreWaitsForABusyLeaderWhileItsNodesAdvance(t *testing.T) {
 			t.Parallel()
 			s := newPlainNATS(t)
 			l := s.link()
-			l.patience = 0
+			l.patience, l.firstSilence = 0, storetest.Patience
 			n := loadedBy(l)
 			var copied atomic.Uint64
 			s.answer(readwire.VerifySubject(nodeA), whole)
