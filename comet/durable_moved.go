@@ -8,7 +8,7 @@ import (
 	"github.com/halleycomet/halley/comet/store"
 )
 
-// A comet is stranded if its log has moved to a store that it cannot reach without a restart. Its subscribers would miss what
+// A comet is stranded from the start of a move of its log until it reaches the new store, which may take a restart. Its subscribers would miss what
 // the restarted comets store there, and so could not move to them. The restarted comets therefore store nothing while a
 // linked comet says that it is stranded, and the stranded comet stays in service.
 
@@ -16,7 +16,7 @@ import (
 // After that it steps back, like any comet without its store.
 const restartTime = 15 * time.Minute
 
-var errPeerStranded = errors.New("the log has moved, and durable channels wait until all comets have been restarted with the new store")
+var errPeerStranded = errors.New("the log has moved, and durable channels wait until all comets have reached the new store")
 
 // stranding is whether this comet is stranded. Its lock is a leaf.
 type stranding struct {
@@ -46,11 +46,11 @@ func (st *stranding) isStranded() bool {
 
 // checkNoPeerIsStranded returns an error while appends have to wait.
 func (d *durable) checkNoPeerIsStranded() error {
-	log := d.journal.KnownIdentity().Log
+	log := d.journal.KnownIdentity().Log // empty just after the start, when the append would wait for the store
 	d.peers.mu.RLock()
 	defer d.peers.mu.RUnlock()
 	for _, p := range d.peers.bySession {
-		if p.Stranded && p.Log == log {
+		if p.Stranded && (log == "" || p.Log == log) {
 			return errPeerStranded
 		}
 	}

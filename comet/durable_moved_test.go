@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/internal/journal"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -37,13 +38,20 @@ func TestStrandedCometWaitsFromTheFirstRestartOfAnother(t *testing.T) {
 	})
 }
 
-func TestCometThatIsStrandedWithAnotherLogHoldsUpNoAppend(t *testing.T) {
+func TestAppendsWaitOnlyForACometThatMayHaveTheSameLog(t *testing.T) {
 	t.Parallel()
-	d := &durable{journal: journal.New(journal.Config{})}
-	for log, want := range map[string]error{d.journal.KnownIdentity().Log: errPeerStranded, "another": nil} {
-		d.peers.bySession = map[*session]storePeer{new(session): {storeReport: storeReport{Log: log, Stranded: true}}}
-		if err := d.checkNoPeerIsStranded(); !errors.Is(err, want) {
-			t.Errorf("with the log %q: got the error %v, want %v", log, err, want)
+	testenv.Run(t, func(t *testing.T) {
+		log := memstore.New().Conn()
+		d := &durable{journal: journal.New(journal.Config{Store: log})}
+		check := func(peersLog string, want error) {
+			t.Helper()
+			d.peers.bySession = map[*session]storePeer{new(session): {storeReport: storeReport{Log: peersLog, Stranded: true}}}
+			if err := d.checkNoPeerIsStranded(); !errors.Is(err, want) {
+				t.Errorf("with the logs %q and %q: got the error %v, want %v", d.journal.KnownIdentity().Log, peersLog, err, want)
+			}
 		}
-	}
+		check("any, before the store has responded", errPeerStranded)
+		check(d.journal.Identity(t.Context()).Log, errPeerStranded)
+		check("another", nil)
+	})
 }

@@ -80,7 +80,7 @@ func (e *LostError) Unwrap() error { return ErrExpired }
 // is too large, say. After any other error of Append, the message may or may not have been kept.
 var ErrRefused = errors.New("the store refused the message")
 
-// ErrMoved means that the log continues in another store, which this one cannot reach with its present configuration.
+// ErrMoved means that the log is moving or has moved to another store, and has not been reached there.
 var ErrMoved = errors.New("the log has moved, so use the new store")
 
 // Store is a log that several comets append to and read. It is cut only at its old end. All methods may be called from

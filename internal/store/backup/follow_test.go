@@ -15,6 +15,18 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
+// observed returns the warnings of a comet that gets the option.
+func observed() (*observer.ObservedLogs, func(*jetstream.Config)) {
+	core, logs := observer.New(zap.WarnLevel)
+	return logs, func(cfg *jetstream.Config) { cfg.Log = zap.New(core) }
+}
+
+func awaitCannotFollow(t *testing.T, comet store.Store, logs *observer.ObservedLogs) {
+	t.Helper()
+	testenv.Until(t, storetest.Patience, "a warning", func() bool { return logs.FilterMessageSnippet("cannot follow").Len() > 0 })
+	awaitError(t, comet, store.ErrMoved)
+}
+
 // awaitLogAt returns when a comet's appends arrive in a store.
 func awaitLogAt(s site, comet store.Store) {
 	s.Helper()
@@ -29,8 +41,8 @@ func awaitLogAt(s site, comet store.Store) {
 func TestCometFollowsItsLogOnAndBack(t *testing.T) {
 	t.Parallel()
 	first, second, third := newNATS(t, &server.Options{}), newNATS(t, &server.Options{}), newNATS(t, &server.Options{})
-	core, logs := observer.New(zap.WarnLevel)
-	comet := first.fill(3, func(cfg *jetstream.Config) { cfg.Log = zap.New(core) })
+	logs, observe := observed()
+	comet := first.fill(3, observe)
 	follower, from := storetest.Follow(t, comet, storetest.Span(t, comet).Start, nil), first
 	for _, to := range []site{second, third, first} {
 		must(Move(t.Context(), from.Address, to.Address, to.URLs[0], noProgress))
@@ -60,9 +72,10 @@ func TestCometFollowsOnlyToItsLogAndWithoutCredentials(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			from, to, other := newNATS(t, &server.Options{}), newNATS(t, &server.Options{}), newNATS(t, &server.Options{})
-			comet := from.fill(3)
+			logs, observe := observed()
+			comet := from.fill(3, observe)
 			must(Move(t.Context(), from.Address, to.Address, nameOf(from, to, other), noProgress))
-			awaitError(t, comet, store.ErrMoved)
+			awaitCannotFollow(t, comet, logs)
 			if other.info() != nil {
 				t.Error("the comet has created a log in another store")
 			}
@@ -74,7 +87,16 @@ func TestCometDoesNotSendItsTokenToTheNewStore(t *testing.T) {
 	t.Parallel()
 	from, to := newNATS(t, &server.Options{Authorization: "s3cret"}), newNATS(t, &server.Options{Authorization: "s3cret"})
 	from.Token, to.Token = "s3cret", "s3cret"
-	comet := from.fill(3, func(cfg *jetstream.Config) { cfg.Token = "s3cret" })
+	logs, observe := observed()
+	comet := from.fill(3, observe, func(cfg *jetstream.Config) { cfg.Token = "s3cret" })
 	must(Move(t.Context(), from.Address, to.Address, to.URLs[0], noProgress))
-	awaitError(t, comet, store.ErrMoved)
+	awaitCannotFollow(t, comet, logs)
+}
+
+// Other comets must know that before one of them can reach the new store.
+func TestCometKnowsOfAMoveFromItsStart(t *testing.T) {
+	t.Parallel()
+	from := newNode(t)
+	comet := from.fill(3)
+	must(Move(t.Context(), from.Address, newNode(t).Address, "", at("loading", func() { awaitError(t, comet, store.ErrMoved) })))
 }

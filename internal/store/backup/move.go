@@ -64,7 +64,9 @@ func (m move) transfer(ctx context.Context, old *js.StreamInfo) (*js.StreamInfo,
 	if err == nil {
 		return moved, nil
 	}
-	if stillClosed := m.reopenSource(context.WithoutCancel(ctx)); stillClosed != nil {
+	if stillClosed := m.reopenSource(context.WithoutCancel(ctx)); errors.Is(stillClosed, errInterfered) {
+		return nil, stillClosed
+	} else if stillClosed != nil {
 		return nil, fmt.Errorf("%w; the old store may still be closed, so repeat the move (%v)", err, stillClosed)
 	}
 	return nil, fmt.Errorf("%w; the log has not moved, and the old store is open", err)
@@ -159,7 +161,9 @@ func (m move) reopenSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if stateOf(info) != natslog.Moving {
+	if natslog.IsClosed(info.Config) && !m.source.mayChange(stampOf(info)) {
+		return errInterfered
+	} else if stateOf(info) != natslog.Moving {
 		return natslog.CheckOpen(info.Config)
 	}
 	// Without the permissions for a guard, there is none to delete.

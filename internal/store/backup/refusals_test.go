@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	js "github.com/nats-io/nats.go/jetstream"
 
-	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/jetstream"
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
@@ -56,8 +55,9 @@ func TestRetentionIsKnownSoonAfterAnotherRestore(t *testing.T) {
 func TestCometDoesNotFollowToAnotherLogOfTheSameName(t *testing.T) {
 	t.Parallel()
 	from, to, other := newNATS(t, &server.Options{}), newNATS(t, &server.Options{}), newNATS(t, &server.Options{})
-	comet := from.fill(3)
+	logs, observe := observed()
+	comet := from.fill(3, observe)
 	other.fill(1)
 	must(Move(t.Context(), from.Address, to.Address, other.URLs[0], noProgress))
-	awaitError(t, comet, store.ErrMoved)
+	awaitCannotFollow(t, comet, logs)
 }

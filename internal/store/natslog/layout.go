@@ -64,9 +64,9 @@ type ClosedError string
 
 func (e ClosedError) Error() string { return string(e) }
 
-// Is lets the error count as [ErrLayout], and [ErrMoved] as [store.ErrMoved].
+// Is lets the error count as [ErrLayout], and those of a move as [store.ErrMoved].
 func (e ClosedError) Is(target error) bool {
-	return target == ErrLayout || (target == store.ErrMoved && error(e) == ErrMoved)
+	return target == ErrLayout || (target == store.ErrMoved && error(e) != ErrRestoring)
 }
 
 // MovedError is an [ErrMoved] with the details.
