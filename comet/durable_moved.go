@@ -16,7 +16,7 @@ import (
 // After that it steps back, like any comet without its store.
 const restartTime = 15 * time.Minute
 
-var errPeerStranded = errors.New("the log has moved, and durable channels wait until all comets have reached the new store")
+var errPeerStranded = errors.New("the log is moving or has moved, and durable channels wait until all comets have reached the new store")
 
 // stranding is whether this comet is stranded. Its lock is a leaf.
 type stranding struct {

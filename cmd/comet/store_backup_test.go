@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -123,18 +122,6 @@ func TestBackupOfAStoppedDirectory(t *testing.T) {
 	if c := finish(t, "store-backup", dir, file+"2"); c.wait() != cli.ExitDone || !strings.Contains(c.stderr.String(), "only the other nodes have") {
 		t.Errorf("one of three nodes into a new file: got the status %d and %q", c.wait(), c.stderr)
 	}
-
-	block := valueOf(filepath.Glob(filepath.Join(streamsFolder(dir), "*", "msgs", "*.blk")))
-	if err := errors.Join(os.WriteFile(block[len(block)-1], []byte("damaged"), 0o600), os.WriteFile(nodeFile, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if c := finish(t, "store-backup", dir, file); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), "named mend") {
-		t.Errorf("a damaged directory: got the status %d and %q", c.wait(), c.stderr)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "mend"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	mustPrint(t, "messages:   0\n", "store-backup", dir, file+"3")
 }
 
 func TestInterruptedRestoreFails(t *testing.T) {

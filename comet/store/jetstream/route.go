@@ -15,12 +15,16 @@ import (
 // followWarnPeriod is how often a comet warns that it uses another store than its configuration names.
 const followWarnPeriod = time.Minute
 
+// quietFollows is how many attempts to follow a move may fail without a warning, so that each of three nodes has had its turns.
+const quietFollows = 6
+
 // route says where the log is: at the configured address, or where it has moved from there. Only Run uses it.
 type route struct {
 	address natslog.Address
 	movedTo string // the URLs of address, or nothing if that is the configured one
 
-	warned time.Time
+	warned        time.Time
+	failedFollows int
 	// homeCheckAt is when to look whether the configured store has taken the place of one that fails.
 	homeCheckAt time.Time
 }
@@ -49,7 +53,7 @@ func (s *Store) reroute(ctx context.Context, failure error, turn int) (hasChange
 	if err == nil || s.returnHome(ctx, moved.Log, turn) {
 		return true
 	}
-	if time.Since(s.route.warned) >= followWarnPeriod {
+	if s.route.failedFollows++; s.route.failedFollows >= quietFollows && time.Since(s.route.warned) >= followWarnPeriod {
 		s.route.warned = time.Now()
 		s.logger.Warn("the log has moved, and this comet cannot follow it; restart the comet with the new store", zap.String("store", moved.To), zap.Error(err))
 	}

@@ -46,11 +46,12 @@ func (l *link) adopt(info *js.StreamInfo) error {
 		return errInterfered
 	}
 	l.hasAdopted, l.adoptedLog, l.found = true, now.log, now
+	l.mayBeGone = info != nil && isUnusedCopy(info) // a cluster deletes the rest of an upload by itself
 	return nil
 }
 
 func (l *link) mayChange(now stamp) bool {
-	return now == l.found || now.closer == l.id
+	return now == l.found || now.closer == l.id || (now == stamp{} && l.mayBeGone)
 }
 
 // lookBeforeChange returns the present stamp. NATS cannot change a stream conditionally, so a response that has taken long
@@ -79,7 +80,7 @@ func (l *link) update(ctx context.Context, cfg js.StreamConfig) error {
 		return natslog.Call(ctx, l.conn, "UPDATE", cfg.Name, cfg, nil)
 	})
 	if err == nil && cfg.Name == l.Stream {
-		l.found = pastStamp
+		l.found, l.mayBeGone = pastStamp, false
 	}
 	return err
 }
@@ -98,7 +99,7 @@ func (l *link) deleteIfThere(ctx context.Context, stream string) (wasThere bool,
 			return errInterfered
 		}
 		if stream == l.Stream {
-			l.found = stamp{} // also if the response is lost
+			l.mayBeGone = true // also if the response is lost
 		}
 		return natslog.Call(ctx, l.conn, "DELETE", stream, nil, nil)
 	})

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -93,4 +94,27 @@ func TestSuspendedRestoreLeavesAnotherOnesGuardAlone(t *testing.T) {
 	if guard := must(second.findGuard(t.Context())); !errors.Is(err, errInterfered) || guard == nil {
 		t.Errorf("got the error %v and the guard %v, want %v and that the guard stays", err, guard, errInterfered)
 	}
+}
+
+func TestRepeatedCommandOutlastsALostDeletion(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l, killed, requests := s.link(), loadedBy(s.link()), 0
+	killed.serve(s)
+	s.script(natslog.APISubject("DELETE", l.Stream), func([]byte) any {
+		if requests++; requests == 1 {
+			return failure(passingCodes[1])
+		}
+		return struct{}{}
+	})
+	mustDo(t, l.adopt(&killed.info))
+	mustDo(t, l.delete(t.Context(), l.Stream))
+}
+
+func TestRestOfAnUploadMayDisappearByItself(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l, killed := s.link(), loadedBy(s.link())
+	mustDo(t, l.adopt(&killed.info))
+	mustDo(t, l.adopt(nil))
 }

@@ -47,6 +47,7 @@ type link struct {
 	hasAdopted bool
 	adoptedLog string
 	found      stamp
+	mayBeGone  bool
 }
 
 // newLink returns a link that connects at its first request.

@@ -18,10 +18,8 @@ import (
 type Stopped struct {
 	// Folder is that of the log's stream.
 	Folder string
-	// IsReplica says that the node is one of three.
+	// IsReplica says that the node is one of three. Its backup may lack messages anyway, so damage does not make it fail.
 	IsReplica bool
-	// MayBeDamaged lets the backup have only the intact records.
-	MayBeDamaged bool
 }
 
 func (s Stopped) copyTo(ctx context.Context, progress Progress, write func(contents) (Summary, error)) (Summary, error) {
@@ -36,8 +34,8 @@ func (s Stopped) copyTo(ctx context.Context, progress Progress, write func(conte
 	}
 	if flaws, err := log.CheckStopped(); err != nil {
 		return Summary{}, err
-	} else if len(flaws) > 0 && !s.MayBeDamaged {
-		return Summary{}, fmt.Errorf("the log is damaged: %v; to back up its intact messages, create an empty file named mend in the store's directory", flaws[0])
+	} else if len(flaws) > 0 && !s.IsReplica {
+		return Summary{}, fmt.Errorf("the log is damaged: %v; start a store on this directory or on a copy, which keeps the intact messages", flaws[0])
 	}
 	h, prefix := headerOf(&info), []byte(layoutOf(info.Config).Log)
 	h.First, h.Last = log.Span()

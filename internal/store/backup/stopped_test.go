@@ -140,7 +140,7 @@ func TestBackupOfAStoppedNodeFailsAtDamage(t *testing.T) {
 	mustFail(t, err, "the log is damaged")
 
 	salvaged := stoppedIn(s.dir)
-	salvaged.MayBeDamaged = true
+	salvaged.IsReplica = true
 	if got := must(Save(t.Context(), salvaged, filepath.Join(t.TempDir(), "backup"), noProgress)); got.Messages != 2499 || !got.HasHoles {
 		t.Errorf("got %+v, want the 2499 intact messages and a hole", got)
 	}
