@@ -25,6 +25,7 @@ const (
 	LoginExpired   EndReason = "login_expired"        // the lifetime that the backend gave to a cookie was over
 	LoggedOut      EndReason = "logged_out"           // the backend ended the user's sessions
 	Revoked        EndReason = "subscription_revoked" // a subscription was withdrawn, and the client could not be told otherwise
+	RulesChanged   EndReason = "rules_changed"        // new rules grant what the session was refused
 	ByServer       EndReason = "ended_by_server"      // any other decision of the comet or the embedding program
 )
 
@@ -38,6 +39,15 @@ const (
 
 // SetEndReason is called just before a session is ended.
 func SetEndReason(s Session, why EndReason) { s.SetAttribute(endAttribute, why) }
+
+// Expire ends the session for the given reason. Its client is told to handshake again.
+func Expire(s interface {
+	Session
+	Expire()
+}, why EndReason) {
+	SetEndReason(s, why)
+	s.Expire()
+}
 
 // EndReasonOf returns the reason that was set, or an empty one.
 func EndReasonOf(s Session) EndReason {
