@@ -164,7 +164,7 @@ func (s *session) confirmPositionsLocked(a connectRequest) bool {
 		f.cursors.Confirm(a.marks)
 		return true
 	}
-	if again := a.urgent || (a.id != "" && a.id == f.replied); !again {
+	if again := a.asSent.IsUrgent() || (a.asSent.ID != "" && a.asSent.ID == f.replied); !again {
 		f.cursors.ReplayArrived()
 	} else if lost, _ := f.cursors.ReplayUnconfirmed(); lost && !s.usesAcksLocked() {
 		f.broken = true

@@ -148,7 +148,7 @@ const SearchTime = 7 * time.Second
 // RepeatsHeader is in an order to release a session if the balancer would repeat that order after [Result.Later].
 const RepeatsHeader = "Halley-Move-Repeats"
 
-// InTransitHeader is in an order to end a session if its WebSocket has ended with a message in transit. A comet that has
+// InTransitHeader is in an order to end a session if a stopping balancer could not deliver its last messages. A comet that has
 // settled the matter by itself responds with [Ended] in [Result.Failed]. Otherwise other comets should get the order too.
 const InTransitHeader = "Halley-Move-In-Transit"
 
