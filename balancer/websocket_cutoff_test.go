@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/wssession"
@@ -16,35 +15,16 @@ import (
 	"github.com/halleycomet/halley/internal/web/movewire"
 )
 
-func TestClientThatLeavesWhileBehindLosesItsSession(t *testing.T) {
+// The comet sees for itself that the client has not confirmed its messages.
+func TestClientThatLeavesWhileBehindCostsNoOrder(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		scene   *burstScene
-		isFull  bool
-		mustEnd bool
-	}{
-		"behind":          {scene: &burstScene{messages: 5000}, mustEnd: true},
-		"behind, opaque":  {scene: &burstScene{messages: 5000, cookie: strings.Repeat("x", maxUpgrade)}, mustEnd: true},
-		"lacking nothing": {scene: &burstScene{}},
-		"acknowledging":   {scene: &burstScene{messages: 5000, ext: `"ack":1`}},
-		"too many":        {scene: &burstScene{messages: 5000}, isFull: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			testenv.Run(t, func(t *testing.T) {
-				b, conn := c.scene.start(t)
-				others := int64(maxPendingEndings - 1)
-				if c.isFull {
-					others++
-				}
-				b.endings.pending.Add(others)
-				defer b.endings.pending.Add(-others)
-				conn.Close()
-				b.until("the tunnel and the order have ended", func() bool { return b.tunnels.Len() == 0 && b.endings.pending.Load() == others })
-				c.scene.expectEnded(t, c.mustEnd)
-			})
-		})
-	}
+	testenv.Run(t, func(t *testing.T) {
+		scene := &burstScene{messages: 5000}
+		b, conn := scene.start(t)
+		conn.Close()
+		b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.deliveries.pending.Load() == 0 })
+		scene.expectEnded(t, false)
+	})
 }
 
 // startForOrders returns a balancer whose only comet leaves the orders to end a session to serve, and a session of that comet.
@@ -67,32 +47,6 @@ func startForOrders(t *testing.T, serve http.HandlerFunc) (*testBalancer, carrie
 }
 
 const settledResult = `{"failed":"` + string(movewire.Ended) + `"}`
-
-func TestOnlyAFewSessionsAreEndedAtOnce(t *testing.T) {
-	testenv.NeedVirtualTime(t)
-	testenv.Run(t, func(t *testing.T) {
-		var orders atomic.Int64
-		release := make(chan struct{})
-		b, session := startForOrders(t, func(w http.ResponseWriter, _ *http.Request) {
-			orders.Add(1)
-			<-release
-			fmt.Fprint(w, settledResult)
-		})
-		const sessions = 2*maxActiveEndings + 1
-		for range sessions {
-			b.endCutOffSession(session)
-		}
-		synctest.Wait()
-		if got := orders.Load(); got != maxActiveEndings {
-			t.Errorf("the comet has %d orders at once, want %d", got, maxActiveEndings)
-		}
-		close(release)
-		b.until("the orders have ended", func() bool { return b.endings.pending.Load() == 0 })
-		if got := orders.Load(); got != sessions {
-			t.Errorf("the comet has got %d orders, want %d", got, sessions)
-		}
-	})
-}
 
 func TestLossIsReportedFurtherOnlyIfTheLastCometCannotSettleIt(t *testing.T) {
 	testenv.NeedVirtualTime(t)

@@ -40,7 +40,7 @@ func TestListeners(t *testing.T) {
 		for _, name := range []string{"/a/b", "/**", "/a/*", "/a/**", "/a/b"} {
 			remove = append(remove, f.channel(name).AddListener(note(name)))
 		}
-		id := f.connected("/a/b")
+		id := f.unconnected("/a/b")
 		publish := func(data string) string {
 			return f.post(id, `[{"channel":"/a/b","clientId":"%","id":"1","data":`+data+`}]`)
 		}
@@ -89,7 +89,7 @@ func TestChannelPublish(t *testing.T) {
 		f := startRegistered(t, nil)
 		f.SetPolicy(strict{publish: func(*Session, string, *Message) Decision { return Deny("") }})
 		a := f.channel("/a/")
-		id, other := f.connected("/a"), f.connected("/**")
+		id, other := f.unconnected("/a"), f.unconnected("/**")
 		if err := a.Publish(nil, map[string]int{"n": 1}); err != nil {
 			t.Fatal(err)
 		}

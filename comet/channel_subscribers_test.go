@@ -208,7 +208,7 @@ func TestMaxProcessing(t *testing.T) {
 		if s.Sessions() != 0 || <-released != outcomeCut {
 			t.Error("not swept")
 		}
-		if n := counter(s.stats.cuts, string(dropProcessing)); n != 1 {
+		if n := counter(s.stats.cuts, "processing"); n != 1 {
 			t.Errorf("%v cuts counted", n)
 		}
 	})

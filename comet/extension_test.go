@@ -56,7 +56,7 @@ func TestExtensionOrder(t *testing.T) {
 			mustBe(t, strings.Join(trace, ", "), want)
 			trace = nil
 		}
-		id, other := f.connected("/a"), f.connected("/a")
+		id, other := f.unconnected("/a"), f.unconnected("/a")
 		remove := []func(){f.AddExtension(tracer(t, "1", note)), f.AddExtension(tracer(t, "2", note))}
 		f.Session(id).AddExtension(tracer(t, "3", note))
 		f.Session(id).AddExtension(tracer(t, "4", note))
@@ -93,7 +93,7 @@ func TestExtensionVetoes(t *testing.T) {
 		f := startRegistered(t, nil)
 		f.AddExtension(tracer(t, "1", func(string) {}))
 		f.AddExtension(tracer(t, "2", func(string) {}))
-		id := f.connected("/a")
+		id := f.unconnected("/a")
 		for _, c := range []struct{ message, want string }{
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"in":"1 deletes"}}`, `[{"channel":"/a","successful":false,"error":"404::message_deleted"`},
 			{`{"channel":"/a","clientId":"%","data":1,"ext":{"in":"2 answers"}}`, `[{"channel":"/a","successful":false,"error":"499::own"`},
@@ -133,6 +133,7 @@ func testHeldConnects(t *testing.T) {
 	f.waitHeld(id)
 	f.waitParked(1)
 	c := f.ws().shake("/a")
+	f.stopConfirming(c.id)
 	c.say(`[{"channel":"/meta/connect","clientId":"%","id":"silent","advice":{"timeout":0}}]`)
 	c.say(`[{"channel":"/meta/connect","clientId":"%","id":"2"}]`)
 	f.waitHeld(c.id)
@@ -155,7 +156,7 @@ func TestExtensionsMayNotRename(t *testing.T) {
 			}
 			return true
 		}})
-		id := f.connected("/b")
+		id := f.unconnected("/b")
 		mustBe(t, f.post(id, `[{"channel":"/a","clientId":"%","data":1,"ext":{"to":"/b"}}]`), `[{"data":1,"channel":"/b"},{"channel":"/a","successful":true}]`)
 		for _, to := range []string{"b", "/meta/disconnect", "/service/x"} {
 			mustHold(t, f.post(id, `[{"channel":"/a","clientId":"%","data":1,"ext":{"to":"`+to+`"}}]`), "405::channel_invalid")

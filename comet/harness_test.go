@@ -268,6 +268,16 @@ func (f *fixture) connected(channels ...string) string {
 	return id
 }
 
+// unconnected returns a session that is subscribed, and has not sent a connect. It gets its messages with any response.
+func (f *fixture) unconnected(channels ...string) string {
+	f.tb.Helper()
+	id := f.handshake()
+	for _, c := range channels {
+		mustHold(f.tb, f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"`+c+`"}]`), `"successful":true`)
+	}
+	return id
+}
+
 func clientID(tb testing.TB, body string) string {
 	tb.Helper()
 	var replies []struct {

@@ -3,6 +3,7 @@ package comet
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -86,7 +87,7 @@ func TestRefusedMessageEndsTheSession(t *testing.T) {
 		c.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseMessageTooBig, ""))
 		eventually(t, "the end of the session", func() bool { return f.cutsBy(dropTooLarge) == 1 })
 		mustHold(t, f.post(c.id, connectBody), "402::session_unknown")
-		mustBe(t, string(sessionnote.EndReasonOf(refusing.asPublic())), string(sessionnote.MissedMessages))
+		mustBe(t, sessionnote.EndReasonOf(refusing.asPublic()).ForUser, "missed_messages")
 		control.say(acked(0, `"timeout":0`))
 		mustHold(t, control.hear(), `"successful":true`)
 	})
@@ -130,6 +131,7 @@ func TestRefusedMessageIsDropped(t *testing.T) {
 		publish(f, publisher, "/b", ofSize(90))
 		publish(f, publisher, "/b", 3)
 		n.until(`"data":3`)
+		n.frames = slices.DeleteFunc(n.frames, func(frame string) bool { return strings.Contains(frame, "/meta/connect") })
 		if n.comes != 1 || len(n.frames) != 4 || len(n.frames[2]) < 90<<10 {
 			t.Errorf("refused %d times, %d frames", n.comes, len(n.frames))
 		}

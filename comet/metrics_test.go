@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/halleycomet/halley/internal/sessionnote"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -17,10 +18,11 @@ func TestMetrics(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, nil)
-		a := f.connected("/b")
+		a := f.unconnected("/b")
 		f.connected("/b")
 		publish(f, a, "/b", 1)
 		f.post(a, `[{"channel":"/b/*","clientId":"%","data":1},{"channel":"/b","clientId":"x","data":1}]`)
+		f.post(a, connectBody)
 		f.held(a, connectBody)
 		f.waitHeld(a)
 		f.ws().shake()
@@ -83,17 +85,36 @@ halley_comet_websockets 1
 	})
 }
 
-func TestDropReasonsAreDocumented(t *testing.T) {
-	reasons, err := os.ReadFile("../docs/reference/reasons.md")
+// firstColumn returns the codes in the first column of the table that follows a text on a page of the reference.
+func firstColumn(t *testing.T, page, after string) (codes []string) {
+	t.Helper()
+	text, err := os.ReadFile("../docs/reference/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, why := range []dropReason{
-		dropQueueMessages, dropQueueBytes, dropUnackedMessages, dropUnackedBytes, dropTotalBytes, dropExpired, dropProcessing,
-		dropLeaving, dropServer, dropReplaced, dropTooLarge, dropMissed, dropUnreadable, dropRepeatedBatch, dropInTransit,
-	} {
-		if !strings.Contains(string(reasons), "`"+string(why)+"`") {
-			t.Errorf("the reason %s is not documented", why)
-		}
+	_, rest, _ := strings.Cut(string(text), after)
+	_, rest, _ = strings.Cut(rest, "|---|---|\n")
+	table, _, _ := strings.Cut(rest, "\n\n")
+	for row := range strings.Lines(table) {
+		codes = append(codes, strings.FieldsFunc(strings.Split(row, "|")[1], func(r rune) bool { return strings.ContainsRune("`, ", r) })...)
 	}
+	return codes
+}
+
+func TestTablesOfTheManualHaveExactlyTheReasons(t *testing.T) {
+	t.Parallel()
+	codes := []string{string(dropHeldBytes), string(dropUnreadable)}
+	var forUsers []string
+	reasons := sessionnote.EndReasons()
+	for _, limit := range []dropReason{dropQueueMessages, dropQueueBytes, dropUnackedMessages, dropUnackedBytes, dropTotalBytes} {
+		reasons = append(reasons, sessionnote.QueueFull(string(limit)))
+	}
+	for _, why := range reasons {
+		codes, forUsers = append(codes, why.Code), append(forUsers, why.ForUser)
+	}
+	asSet := func(all []string) string {
+		return strings.TrimSpace(strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), " "))
+	}
+	mustBe(t, asSet(firstColumn(t, "reasons.md", "or end sessions?\n")), asSet(codes))
+	mustBe(t, asSet(firstColumn(t, "troubleshooting.md", "`reason` of an ended session")), asSet(forUsers))
 }

@@ -51,7 +51,7 @@ func (s *Server) EndMissed(sessions []*Session) {
 	var ending []*session
 	for _, one := range sessions {
 		if !(*session)(one).hasMissed() {
-			sessionnote.SetEndReason(one, sessionnote.MissedMessages)
+			one.SetAttribute(missedAttribute, true)
 			ending = append(ending, (*session)(one))
 		}
 	}
@@ -62,7 +62,7 @@ func (s *Server) EndMissed(sessions []*Session) {
 	s.callbacks.Go(func() {
 		for _, session := range ending {
 			if session.asPublic().State().isLive() && s.missedPace.Wait(s.life) == nil {
-				session.expire(dropMissed)
+				session.end(sessionnote.MissedMessages)
 			}
 		}
 	})
@@ -88,7 +88,10 @@ func (c *channels) subscribedBefore(name string, at gaps.Stamp) (sessions []*Ses
 	return sessions
 }
 
+// missedAttribute marks the sessions for which hasMissed holds.
+const missedAttribute = "halley.missed"
+
 // hasMissed reports whether the session only awaits its turn to be ended. It must not escape that by a move.
 func (s *session) hasMissed() bool {
-	return sessionnote.EndReasonOf(s.asPublic()) == sessionnote.MissedMessages
+	return s.asPublic().Attribute(missedAttribute) != nil
 }

@@ -39,7 +39,7 @@ func TestMissedEndsEarlierSubscribersAtTheDrainRate(t *testing.T) {
 		}
 		for want := 1.0; want <= 4; want++ {
 			synctest.Wait()
-			if got := f.cutsBy(dropMissed); got != want {
+			if got := f.cutsBy("missed"); got != want {
 				t.Errorf("%v sessions have ended, want %v", got, want)
 			}
 			for _, id := range earlier {
@@ -74,7 +74,7 @@ func TestMissedEndsASessionThatWasConfirmedEarly(t *testing.T) {
 		lastMissing := time.Now()
 		f.post(allowed.id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a"}]`)
 		f.Missed(map[string]time.Time{"/a": lastMissing})
-		eventually(t, "both sessions have ended", func() bool { return f.cutsBy(dropMissed) == 2 })
+		eventually(t, "both sessions have ended", func() bool { return f.cutsBy("missed") == 2 })
 	})
 }
 

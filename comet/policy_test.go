@@ -88,7 +88,7 @@ func TestPolicyOnChannels(t *testing.T) {
 				publish: note("publish", func(c string) Decision { return Decision{Allowed: c != "/quiet" && c != "/service/quiet"} }),
 			})
 		})
-		id := f.connected("/room")
+		id := f.unconnected("/room")
 		for _, c := range []struct{ message, want string }{
 			{`{"channel":"/meta/subscribe","clientId":"%","subscription":"/new/a"}`, `"403:denied_by_security_policy:create_denied"`},
 			{`{"channel":"/new/b","clientId":"%","data":1}`, `"403:denied_by_security_policy:channel_create_denied"`},

@@ -29,7 +29,7 @@ func TestSubscribersGetOnlyTheNamedFieldsOfAnExt(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, withSignature)
-		id := f.connected("/room")
+		id := f.unconnected("/room")
 		for sent, want := range map[string]string{
 			`{"csrf":"sesame"}`:                          ``,
 			`{"csrf":"sesame","csrf":"other"}`:           ``,
@@ -50,7 +50,7 @@ func TestExtIsFilteredBeforeItLeavesForAnotherComet(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		f, cloud := startCloud(t, withSignature)
-		peer, client := f.peer(cloud), f.connected("/room")
+		peer, client := f.peer(cloud), f.unconnected("/room")
 		mustHold(t, f.post(peer, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/room"}]`), `"successful":true`)
 		f.deliveredExt(client, `{"csrf":"sesame","signature":1}`)
 		mustHold(t, f.post(peer, connectBody), `"ext":{"signature":1}`)
@@ -76,7 +76,7 @@ func TestProgramSeesTheWholeExtAndMayAddToIt(t *testing.T) {
 			kept <- m
 			return true
 		})
-		id := f.connected("/room")
+		id := f.unconnected("/room")
 		mustBe(t, f.deliveredExt(id, `{"csrf":"sesame","rank":3}`), `{"trace":7,"rank":3}`)
 		mustHold(t, string(receive(t, "the listener's message", kept).Ext), "csrf")
 
@@ -101,7 +101,7 @@ func TestLogNamesRemovedFieldsOnceAndWithoutValues(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
 		f := start(t, func(c *Config) { c.Log = zap.New(core) })
-		id := f.connected("/room")
+		id := f.unconnected("/room")
 		for i := range 2 * maxRemovedNames {
 			f.deliveredExt(id, fmt.Sprintf(`{"halley.user":"ann","csrf":"sesame","%d%s":"sesame"}`, i, strings.Repeat("x", 1000)))
 		}

@@ -74,7 +74,7 @@ func TestPublishOfAResetConnection(t *testing.T) {
 					s := f.session(id)
 					s.mu.Lock()
 					defer s.mu.Unlock()
-					return s.batches == 0
+					return s.carriers == 0
 				})
 				published, refused := testutil.ToFloat64(f.stats.publishes), counter(f.stats.errors, string(bayeux.ErrorCometLost))
 				if published+refused != 1 || (refused == 1) != tc.reset {

@@ -64,7 +64,7 @@ func TestServices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		id := f.connected()
+		id := f.unconnected()
 		for _, c := range []struct{ data, want string }{
 			{"1", `[{"channel":"/service/r/echo","data":["r",1,"12"]},{"id":"12","channel":"/service/r/echo","successful":true}]`},
 			{`"quiet"`, `[{"id":"12","channel":"/service/r/echo","successful":true}]`},

@@ -527,6 +527,7 @@ func TestConnectOnlyOnChangingTransports(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, connectOnly)
 		h := &hopper{fixture: f, id: f.connected("/b"), random: rand.New(rand.NewPCG(3, 4))}
+		f.stopConfirming(h.id)
 		const messages = 300
 		publisher := f.connected()
 		go func() {

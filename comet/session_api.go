@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sessionnote"
 	"github.com/halleycomet/halley/internal/web/clientip"
 )
 
@@ -121,7 +122,13 @@ func (h *Session) deliverMessage(m *Message) error { return (&DirectMessage{mess
 // Disconnect ends the session for good. Its client gets a /meta/disconnect without an id, and its
 // connect is answered with advice none, so that it does not return (CometD's
 // ServerSession.disconnect).
-func (h *Session) Disconnect() { h.srv.disconnectSession((*session)(h)) }
+func (h *Session) Disconnect() {
+	if h.peer {
+		(*session)(h).end(sessionnote.LinkReplaced)
+	} else {
+		(*session)(h).end(sessionnote.DisconnectedByProgram)
+	}
+}
 
 // Batch calls fn. Over HTTP, everything that fn delivers to the session is sent in one answer. Over
 // WebSocket, frames are sent as they come.

@@ -59,7 +59,7 @@ func TestDirectMessageIsSharedUnlessAnExtensionChangesIt(t *testing.T) {
 		}
 		var got []*outgoing
 		for i := range 3 {
-			s := f.session(f.connected())
+			s := f.session(f.unconnected())
 			if i == 0 {
 				s.asPublic().AddExtension(Extension{Outgoing: func(_ *Session, m *Message) bool { m.Set("data", "2"); return true }})
 			}

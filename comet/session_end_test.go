@@ -109,7 +109,7 @@ func TestExpiredMessagesAreCounted(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		synctest.Wait()
 		f := &fixture{Server: s, tb: t}
-		if n := f.drops(dropExpired); n != 2 {
+		if n := f.drops("expired"); n != 2 {
 			t.Errorf("%v drops counted", n)
 		}
 	})
@@ -175,10 +175,10 @@ func TestExpire(t *testing.T) {
 				t.Errorf("ended by %s", why)
 			}
 		}
-		if n := f.drops(dropServer); n != 1 {
+		if n := f.drops("server"); n != 1 {
 			t.Errorf("%v messages are counted as lost", n)
 		}
-		if n := counter(f.stats.cuts, string(dropServer)); n != 3 {
+		if n := counter(f.stats.cuts, "server"); n != 3 {
 			t.Errorf("%v sessions are counted", n)
 		}
 		if len(causes) > 0 {
@@ -197,7 +197,7 @@ func TestDisconnectedWithMessages(t *testing.T) {
 		publish(f, publisher, "/a", 1)
 		publish(f, publisher, "/a", 2)
 		f.Session(away).Disconnect()
-		if n := f.drops(dropServer); n != 2 || f.cutsBy(dropServer) != 1 {
+		if n := f.drops("server"); n != 2 || f.cutsBy("server") != 1 {
 			t.Errorf("%v drops", n)
 		}
 		mustHold(t, f.post(away, connectBody), "402::session_unknown")
@@ -216,8 +216,8 @@ func TestDisconnectedWithMessages(t *testing.T) {
 		f.sessions.add(peer)
 		peer.enqueue(&outgoing{json: []byte("{}")})
 		f.DropSession("p")
-		if n := f.drops(dropServer); n != 2 || f.drops(dropReplaced) != 1 || f.cutsBy(dropReplaced) != 1 || f.cutsBy(dropServer) != 2 {
-			t.Errorf("%v drops, %v of peers", n, f.drops(dropReplaced))
+		if n := f.drops("server"); n != 2 || f.drops("replaced") != 1 || f.cutsBy("replaced") != 1 || f.cutsBy("server") != 2 {
+			t.Errorf("%v drops, %v of peers", n, f.drops("replaced"))
 		}
 	})
 }

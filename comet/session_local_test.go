@@ -37,7 +37,7 @@ func TestLocalSession(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		id := f.connected("/a/*")
+		id := f.unconnected("/a/*")
 		f.post(id, `[{"channel":"/a/b","clientId":"%","data":1}]`)
 		mustBe(t, receive(t, "a message", got), "/a/b 1")
 		mustBe(t, receive(t, "a message", got), "/a/** 1")

@@ -5,14 +5,6 @@ import "github.com/halleycomet/halley/internal/sessionnote"
 // A page can recover from a new session, but not from a gap of which it knows nothing. So a client's session ends when a
 // message is lost between the comet and that client. The sessions of links have rules of their own.
 
-// expireForLoss ends a session whose client lacks a message. No lock may be held.
-func (s *session) expireForLoss(why dropReason) {
-	if s.asPublic().State().isLive() {
-		sessionnote.SetEndReason(s.asPublic(), sessionnote.MissedMessages)
-		s.expire(why)
-	}
-}
-
 // endForTooLarge ends the session, if it is to end because a message is too large for its client. It may be called under locks.
 func (s *session) endForTooLarge(l *largeMessage) {
 	if !s.isRemoteClient() || s.srv.cfg.FullQueue == FullQueueDrop {
@@ -20,7 +12,7 @@ func (s *session) endForTooLarge(l *largeMessage) {
 	}
 	s.srv.callbacks.Go(func() {
 		if !s.wouldGetAgain(l) {
-			s.expireForLoss(dropTooLarge)
+			s.end(sessionnote.TooLarge)
 		}
 	})
 }

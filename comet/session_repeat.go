@@ -2,9 +2,6 @@ package comet
 
 import (
 	"slices"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -32,16 +29,6 @@ func (s *session) countRepeatLocked(a connectRequest) (isUnreadable bool) {
 	s.batchRepeats++
 	const firstRequest = 1
 	return firstRequest+s.batchRepeats >= maxBatchRequests
-}
-
-// expireForRepeatedBatch ends the session of a client that cannot read its batch.
-func (s *session) expireForRepeatedBatch() {
-	if suppressed, ok := s.srv.repeatWarnings.Allow(time.Now()); ok {
-		s.srv.log.Warn("session cut: its client keeps asking for the same messages, and probably cannot parse one of them",
-			zap.String("reason", string(dropRepeatedBatch)), zap.String("session", shortID(s.id)), s.userField(),
-			zap.Strings("channels", s.unconfirmedChannels()), zap.Int("suppressed", suppressed))
-	}
-	s.expireForLoss(dropRepeatedBatch)
 }
 
 // unconfirmedChannels returns the channels of the oldest messages that the client has not confirmed.

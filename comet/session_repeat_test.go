@@ -51,10 +51,10 @@ func TestFifthRequestForABatchEndsTheSession(t *testing.T) {
 					}
 				}
 				mustHold(t, c.ask(f, id, c.after), "402::session_unknown", `"reconnect":"handshake"`)
-				if got := f.cutsBy(dropRepeatedBatch); got != 1 {
+				if got := f.cutsBy("repeated_batch"); got != 1 {
 					t.Errorf("%v sessions were counted, want 1", got)
 				}
-				mustHold(t, fmt.Sprint(logs.FilterMessageSnippet("same messages").All()), "/b")
+				mustHold(t, fmt.Sprint(logs.FilterMessage("session cut").All()), "/b")
 			})
 		})
 	}

@@ -111,7 +111,7 @@ func TestEarlyConfirmationMissesNoMessage(t *testing.T) {
 
 func TestOverlappingHoldsDeliverOnlyWhatIsAllowed(t *testing.T) {
 	withHolds(t, nil, func(_ *testing.T, s *holdScene) {
-		id := s.connected("/a/**", "/a/*")
+		id := s.unconnected("/a/**", "/a/*")
 		s.publish(0, "/a/x", "/a/y", "/a/deep/z", "/a/x")
 		s.decide(true, "/a/x")
 		mustHold(s.tb, s.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a/x"}]`), `"n":1`, `"n":4`)

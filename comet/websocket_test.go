@@ -27,9 +27,7 @@ func TestSocket(t *testing.T) {
 		c := f.ws().shake("/b")
 		other := f.connected()
 
-		// Messages are pushed at once, each in a frame of its own; the connect stays held.
-		c.say(`[{"channel":"/meta/connect","clientId":"%","id":"5"}]`)
-		f.waitHeld(c.id)
+		// Messages are pushed at once, each in a frame of its own.
 		publish(f, other, "/b", 1)
 		publish(f, other, "/b", 2)
 		mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)

@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/internal/turn"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // No library repeats a subscribe that has failed, but all subscribe again in a new session. So a subscribe without a
@@ -164,7 +165,7 @@ func (p *Policy) retrySubscribes(s *comet.Session, all *postponements, pause tim
 		}
 		switch {
 		case renew:
-			s.Expire()
+			sessionnote.End(s, sessionnote.BackendFailed)
 		case next == nil:
 		case pause < longPause:
 			p.retrySubscribes(s, all, 2*pause)

@@ -144,7 +144,8 @@ func TestNewTokenHasSubscriptionsJudgedAgain(t *testing.T) {
 		a.asked = nil
 		a.breakRoom(http.StatusForbidden)
 		const refused = "denied_by_not_granting"
-		a.post(v.renew(tokenOf("ann", "", time.Hour)), succeeded, notice("/staff", refused), notice("/presence/staff", refused), notice("/rooms/broken", refused))
+		a.post(v.renew(tokenOf("ann", "", time.Hour)), succeeded)
+		a.post(v.connect(), notice("/staff", refused), notice("/presence/staff", refused), notice("/rooms/broken", refused))
 		a.hasSubscriptions(v, "/presence/rooms/1 /rooms/1 /user/ann")
 		if len(a.asked) != 2 {
 			t.Errorf("the backend was asked %q, want once about each room", a.asked)

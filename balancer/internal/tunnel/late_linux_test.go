@@ -119,7 +119,7 @@ func testTunnelPassesAMessageWhole(t *testing.T, k kind) {
 		h := begun(t)
 		h.client.Write(slices.Concat(rest, text("late")))
 		h.expectBytes(h.comet, rest, toldTheComet)
-		io.CopyN(io.Discard, h.comet, 6)
+		io.CopyN(io.Discard, h.comet, 14)
 		h.comet.Write(cometGoes)
 		h.expectBytes(h.client, answer("late"), wsframe.CloseFrame(wsframe.GoingAway))
 		h.over(Stopping)

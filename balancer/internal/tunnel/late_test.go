@@ -63,7 +63,7 @@ func compressed(keeps bool, messages ...string) (frames [][]byte) {
 var (
 	cometSays    = wsframetest.Frame(1, true, []byte("a last word"), false)
 	cometGoes    = wsframetest.Frame(8, true, []byte{3, 233}, false)
-	toldTheComet = []byte{0x88, 0x82} // how the close frame begins that it gets
+	toldTheComet = []byte{0x88, 0x8a} // how the close frame begins that it gets
 )
 
 // Late messages are refused between the comet's last message and the close frame.
@@ -76,7 +76,7 @@ func testPairRefusesLateMessages(t *testing.T, k kind) {
 				p := k.startPair(t, time.Minute)
 				p.CloseGracefully(Stopping)
 				p.expectBytes(t, p.comet, toldTheComet)
-				io.CopyN(io.Discard, p.comet, 6)
+				io.CopyN(io.Discard, p.comet, 14)
 				if len(tc.said) > 0 {
 					go p.client.Write(tc.said)
 				}
@@ -141,7 +141,7 @@ func testPairPassesAMessageWhole(t *testing.T, k kind) {
 		synctest.Wait()
 		go p.client.Write(slices.Concat(rest, text("late")))
 		p.expectBytes(t, p.comet, rest, toldTheComet)
-		io.CopyN(io.Discard, p.comet, 6)
+		io.CopyN(io.Discard, p.comet, 14)
 		go p.comet.Write(cometGoes)
 		p.expectBytes(t, p.client, answer("late"), wsframe.CloseFrame(wsframe.GoingAway))
 		p.client.Close()

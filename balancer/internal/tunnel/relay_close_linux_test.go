@@ -133,7 +133,7 @@ func testTunnelHearsALateComet(t *testing.T, k kind) {
 	h.comet.Write(two[:len(two)-chunk.Size])
 	h.expectBytes(h.client, two[:len(two)-chunk.Size])
 	h.l.CloseGracefully(Stopping)
-	h.expectBytes(h.comet, []byte{0x88, 0x82})
+	h.expectBytes(h.comet, toldTheComet)
 	h.deliverTimeout(&h.l.comet)
 	h.do(func() {
 		h.comet.Write(two[len(two)-chunk.Size:])
@@ -161,7 +161,7 @@ func testTunnelHearsALateCometOut(t *testing.T, k kind) {
 	h := k.newManualTunnel(t, long)
 	more := wsframetest.Frame(1, true, []byte("more"), false)
 	h.l.CloseGracefully(Stopping)
-	h.expectBytes(h.comet, []byte{0x88, 0x82})
+	h.expectBytes(h.comet, toldTheComet)
 	h.do(func() {
 		h.comet.Write(more)
 		h.awaitReadable(&h.l.comet, len(more))
@@ -251,7 +251,7 @@ func testTunnelStartsWithinItsEnd(t *testing.T, k kind) {
 	h.expectBytes(h.client, []byte("answer"), half[:5])
 	h.expectBytes(h.comet, said[:7])
 	h.client.Write(said[7:])
-	h.expectBytes(h.comet, said[7:], []byte{0x88, 0x82})
+	h.expectBytes(h.comet, said[7:], toldTheComet)
 	h.deliverTimeout(&h.l.comet)
 	h.do(func() {
 		if h.l.finalSent {

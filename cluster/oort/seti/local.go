@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/gaps"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // pendingUserAttribute holds the user of a session whose handshake has not been accepted yet.
@@ -97,11 +98,11 @@ func (s *Seti) watchSessions() {
 		Added: func(session *comet.Session, handshake *comet.Message) {
 			user := s.associateAccepted(session)
 			if s.DisconnectedDuring(user, handshake) {
-				session.Expire()
+				sessionnote.End(session, sessionnote.LoggedOut)
 			}
 		},
-		Removed: func(session *comet.Session, cause comet.Cause) {
-			s.recordSessionEnd(session, cause)
+		Removed: func(session *comet.Session, _ comet.Cause) {
+			s.recordSessionEnd(session)
 			s.Disassociate(session)
 		},
 	})

@@ -153,11 +153,9 @@ func (s *Seti) executeLocally(q question) answer {
 	for _, session := range sessions {
 		switch q.ask {
 		case askDisconnect:
-			sessionnote.SetEndReason(session, sessionnote.LoggedOut)
-			session.Disconnect()
+			sessionnote.End(session, sessionnote.LoggedOutForGood)
 		case askExpire:
-			sessionnote.SetEndReason(session, sessionnote.LoggedOut)
-			session.Expire()
+			sessionnote.End(session, sessionnote.LoggedOut)
 		}
 	}
 	return a

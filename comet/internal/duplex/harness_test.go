@@ -18,7 +18,6 @@ type text string
 func (m text) TextFrame(bool) []byte { return []byte(m) }
 func (m text) Size() int             { return len(m) }
 func (text) NumMessages() int        { return 1 }
-func (text) IsLosable() bool         { return true }
 
 // queue is a source. Its fields are guarded by the lock of its owner.
 type queue struct {
@@ -124,7 +123,6 @@ func (o *fakeOwner) OnClosed() {
 
 func (o *fakeOwner) OnInputPause(bool)          {}
 func (o *fakeOwner) BeforeWrite(*queue, []text) {}
-func (o *fakeOwner) OnUndelivered(*queue)       {}
 func (o *fakeOwner) Detach()                    { o.SetSource(nil) }
 
 // read returns the next n bytes.

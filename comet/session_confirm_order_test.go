@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/fasthttp/websocket"
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -63,7 +62,7 @@ func TestBalancersWordEndsOnlyASessionThatMayLackAMessage(t *testing.T) {
 				if err := json.Unmarshal(order.Response.Body(), &result); err != nil || result.Failed != movewire.Ended {
 					t.Errorf("got the result %s, want one that spares the other comets", order.Response.Body())
 				}
-				if got := f.cutsBy(dropInTransit); got != c.wantCuts {
+				if got := f.cutsBy("in_transit"); got != c.wantCuts {
 					t.Errorf("%v sessions have ended, want %v", got, c.wantCuts)
 				}
 			})
@@ -104,30 +103,10 @@ func TestClientIDAloneCannotReportALossWithStrictSettings(t *testing.T) {
 		c.say(publishOnB)
 		synctest.Wait()
 		(&mover{srv: f.Server}).settleLossInTransit(c.id)
-		if got := f.cutsBy(dropInTransit); got != 0 {
+		if got := f.cutsBy("in_transit"); got != 0 {
 			t.Errorf("%v sessions have ended, want 0", got)
 		}
 	})
-}
-
-func TestUndeliveredMessageEndsNoSessionThatIsGoingAway(t *testing.T) {
-	t.Parallel()
-	for code, want := range map[int]float64{websocket.CloseNormalClosure: 1, websocket.CloseGoingAway: 0} {
-		testenv.Run(t, func(t *testing.T) {
-			f := start(t, nil)
-			c := f.pushedTo()
-			session := f.session(c.id)
-			k := session.socket()
-			c.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(code, ""))
-			c.closed()
-			synctest.Wait()
-			k.OnUndelivered(session)
-			synctest.Wait()
-			if got := f.cutsBy(dropInTransit); got != want {
-				t.Errorf("after the code %d, %v sessions have ended, want %v", code, got, want)
-			}
-		})
-	}
 }
 
 func TestOnlyPlainMessagesAreLosable(t *testing.T) {
@@ -140,14 +119,12 @@ func TestOnlyPlainMessagesAreLosable(t *testing.T) {
 		frame *outgoing
 		want  bool
 	}{
-		"a message":                  {plain, true},
-		"a reply":                    {asOutgoing(&bayeux.Reply{Channel: bayeux.MetaConnect}), false},
-		"a result":                   {result, false},
-		"a message with a position":  {marked, false},
-		"a frame with a message":     {joinMessages([]*outgoing{marked, plain}), true},
-		"a frame with none of those": {joinMessages([]*outgoing{marked, marked}), false},
+		"a message":                 {plain, true},
+		"a reply":                   {asOutgoing(&bayeux.Reply{Channel: bayeux.MetaConnect}), false},
+		"a result":                  {result, false},
+		"a message with a position": {marked, false},
 	} {
-		if got := c.frame.IsLosable(); got != c.want {
+		if got := c.frame.isLosable(); got != c.want {
 			t.Errorf("%s is losable: %t, want %t", name, got, c.want)
 		}
 	}

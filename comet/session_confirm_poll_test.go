@@ -14,21 +14,25 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 		javaScript = `,"advice":{"timeout":60000,"interval":0}`
 		faye       = `,"version":"1.0","supportedConnectionTypes":["in-process","long-polling"]`
 		atOnce     = `,"advice":{"timeout":0}`
+		hurried    = `,"advice":{"timeout":0,"halley.rewrite":"hurried"}`
+		resent     = `,"advice":{"timeout":0,"halley.rewrite":"resent"}`
 	)
 	// The poll with the id 4 gets a message, unless the channel is quiet.
 	for name, c := range map[string]struct {
-		handshake, firstAdvice       string
-		isQuiet, publishes, isDirect bool
-		pause                        time.Duration
-		nextID                       int
-		nextAdvice                   string
-		mustEnd                      bool
+		handshake, firstAdvice string
+		isQuiet, publishes     bool
+		pause                  time.Duration
+		nextID                 int
+		nextAdvice             string
+		mustEnd                bool
 	}{
 		"JavaScript retries":             {handshake: javaScript, nextID: 5, nextAdvice: atOnce, mustEnd: true},
 		"JavaScript publishes, retries":  {handshake: javaScript, publishes: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
 		"JavaScript lacks only a reply":  {handshake: javaScript, isQuiet: true, nextID: 5, nextAdvice: atOnce},
-		"JavaScript's next poll failed":  {handshake: javaScript, nextID: 6, nextAdvice: atOnce},
-		"the same without a proxy":       {handshake: javaScript, isDirect: true, nextID: 6, nextAdvice: atOnce, mustEnd: true},
+		"JavaScript's next poll failed":  {handshake: javaScript, nextID: 6, nextAdvice: atOnce, mustEnd: true},
+		"a balancer hurries the next":    {handshake: javaScript, nextID: 5, nextAdvice: hurried},
+		"it hurries a repeated one":      {handshake: faye, nextID: 4, nextAdvice: hurried, mustEnd: true},
+		"a stopping balancer resends":    {handshake: faye, nextID: 4, nextAdvice: resent},
 		"the browser repeats the poll":   {handshake: javaScript, nextID: 4, mustEnd: true},
 		"it repeats a quiet poll":        {handshake: javaScript, isQuiet: true, nextID: 4},
 		"JavaScript goes on":             {handshake: javaScript, nextID: 5},
@@ -48,9 +52,6 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 				id := clientID(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"1"`+c.handshake+`}]`).body)
 				connect := func(n int, advice string) string {
 					body := fmt.Sprintf(`[{"channel":"/meta/connect","clientId":%q,"id":"%d"%s}]`, id, n, advice)
-					if c.isDirect {
-						return f.request("POST", "/cometd", body).body
-					}
 					return f.request("POST", "/cometd", body, "X-Forwarded-For: 192.0.2.1").body
 				}
 				connect(2, atOnce)
@@ -68,7 +69,7 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 					want, wantCuts = "402::session_unknown", 1
 				}
 				mustHold(t, connect(c.nextID, c.nextAdvice), want)
-				if got := f.cutsBy(dropInTransit); got != wantCuts {
+				if got := f.cutsBy("in_transit"); got != wantCuts {
 					t.Errorf("%v sessions were counted, want %v", got, wantCuts)
 				}
 			})
