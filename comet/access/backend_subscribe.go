@@ -159,13 +159,16 @@ func (p *Policy) nextPostponed(all *postponements) (next *postponement, overflow
 // channels go on, and so do the messages to its user.
 func (p *Policy) retrySubscribes(s *comet.Session, all *postponements, pause time.Duration) {
 	p.retries.start(s, pause, func() {
-		next, renew := p.nextPostponed(all)
+		next, overflow := p.nextPostponed(all)
+		var why sessionnote.EndReason
 		if next != nil {
-			renew = p.retrySubscribe(s, all, next)
+			why = p.retrySubscribe(s, all, next)
+		} else if overflow {
+			why = sessionnote.RulesChanged
 		}
 		switch {
-		case renew:
-			sessionnote.End(s, sessionnote.BackendFailed)
+		case why != "":
+			sessionnote.Expire(s, why)
 		case next == nil:
 		case pause < longPause:
 			p.retrySubscribes(s, all, 2*pause)
@@ -175,16 +178,20 @@ func (p *Policy) retrySubscribes(s *comet.Session, all *postponements, pause tim
 	})
 }
 
-// retrySubscribe reports whether the client needs a new session: to subscribe, or for Faye's to learn of a refusal.
-func (p *Policy) retrySubscribe(s *comet.Session, all *postponements, one *postponement) bool {
+// retrySubscribe returns a reason if the client needs a new session: to subscribe, or for Faye's to learn of a refusal.
+func (p *Policy) retrySubscribe(s *comet.Session, all *postponements, one *postponement) sessionnote.EndReason {
 	answer := p.cfg.Backend.RetrySubscribe(s, ClaimsOf(s).Text(p.userClaim()), one.channel)
 	switch {
 	case answer == nil:
-		return p.forgetSubscribe(all, one.name)
+		if p.forgetSubscribe(all, one.name) {
+			return sessionnote.RulesChanged
+		}
 	case errors.Is(answer, backend.ErrRefused):
-		return p.forgetSubscribe(all, one.name) && s.Attribute(attributeFaye) != nil
+		if p.forgetSubscribe(all, one.name) && s.Attribute(attributeFaye) != nil {
+			return sessionnote.Revoked
+		}
 	case errors.Is(answer, backend.ErrNotFound) && time.Since(one.since) > notFoundTime:
 		p.forgetSubscribe(all, one.name)
 	}
-	return false
+	return ""
 }

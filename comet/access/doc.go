@@ -67,6 +67,14 @@
 // A change applies to new operations at once. When the next check confirms it, it ends the subscriptions that the rules now
 // deny, and the sessions whose tokens no key verifies. If a subscription now needs the backend's consent, its session ends.
 //
+// Clients repeat a denied subscribe only in a new session. So a session also ends if the rules now give it more for a
+// subscription that they have refused or ended, or that the backend has refused, unless it has subscribed or unsubscribed since.
+// A session remembers 32 denials, and takes them along when it moves. If the rules have denied it more, it ends when any rule changes.
+//
+// Those sessions, and first the sessions of removed keys, end at [comet.Config.DrainRate]. Each is judged again when its turn
+// comes, so a key that has returned ends no more. Until then, a session of a removed key still gets the messages of its
+// subscriptions. It ends at once if it subscribes or publishes.
+//
 // # Keys from a URL
 //
 // Run fetches them at its start, every 5 minutes, and when no key verifies a token, but always 10 s after the last
@@ -76,7 +84,7 @@
 //
 // # Goroutines and locks
 //
-// Run has one goroutine for each file or URL, and checks every second which tokens have expired. The current
-// keys and rules are immutable and are replaced as a whole. The locks, for the expiring sessions, for limits and
-// for the tokens that wait for keys, are leaves.
+// Run has one goroutine for each file or URL and one for the paced ending of sessions, and checks every second which tokens have expired. The current
+// keys and rules are immutable and are replaced as a whole. The locks, for the expiring sessions, for limits, for
+// a session's denials and for the tokens that wait for keys, are leaves.
 package access

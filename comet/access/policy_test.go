@@ -55,6 +55,14 @@ func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarde
 // guardBy is guard with another way to give the comet its policy.
 func guardBy(t *testing.T, install func(*Policy, *comet.Server), change func(*Config), prepare ...func(*Policy)) *guarded {
 	t.Helper()
+	return guardComet(t, func(*comet.Config) {}, install, change, prepare...)
+}
+
+// guardComet is guardBy with other settings of the comet.
+func guardComet(
+	t *testing.T, configure func(*comet.Config), install func(*Policy, *comet.Server), change func(*Config), prepare ...func(*Policy),
+) *guarded {
+	t.Helper()
 	core, logged := observer.New(zap.InfoLevel)
 	cfg := DefaultConfig()
 	cfg.Log = zap.New(core)
@@ -68,6 +76,7 @@ func guardBy(t *testing.T, install func(*Policy, *comet.Server), change func(*Co
 	}
 	ccfg := comet.DefaultConfig()
 	ccfg.Name = "guarded"
+	configure(&ccfg)
 	server, err := comet.New(ccfg)
 	if err != nil {
 		t.Fatal(err)

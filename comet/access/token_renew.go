@@ -51,7 +51,7 @@ func (p *Policy) RenewToken(s *comet.Session, m *comet.Message, channels []strin
 	p.unwatchExpiry(s)
 	s.SetAttribute(attribute, &who)
 	p.watchExpiry(s)
-	if state := s.State(); state != comet.StateHandshaken && state != comet.StateConnected {
+	if !isLive(s) {
 		p.unwatchExpiry(s) // its listener may have seen the old token
 	}
 	p.stats.renewals.WithLabelValues("ok").Inc()

@@ -1,5 +1,5 @@
 // Package installed lets a comet tell the policies of package access from a program's own, so that neither replaces the other.
-// Its types are embedded, and have no exported methods, which would become part of the public API.
+// The types that policies embed have no exported methods, which would become part of the public API.
 //
 // The package has no goroutines, no locks and no state.
 package installed
@@ -32,3 +32,12 @@ func Is(policy any) bool {
 
 // SameClaims is the key of a value by which a comet marks a /meta/token that must not change the session's claims.
 type SameClaims struct{}
+
+// DenialsAttribute names the attribute of a session that holds its [Denials], if it has any.
+const DenialsAttribute = "halley.access.denials"
+
+// Denials is what an access policy remembers of the subscribes that it has denied to a session.
+type Denials interface {
+	// Forget is called when the client has subscribed to the channel or unsubscribed from it.
+	Forget(channel string)
+}
