@@ -80,7 +80,9 @@
 // Run fetches them at its start, every 5 minutes, and when no key verifies a token, but always 10 s after the last
 // fetch at the earliest. No handshake waits for that. A token that no key verifies is refused for good only after a
 // fetch that began later than the token first came. While the provider does not answer with a key set, the keys in use
-// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. Redirects are not followed, and secrets in the set are skipped.
+// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. For 15 minutes, its tokens
+// are refused with keys_pending, because the provider's replicas and caches can disagree. That holds for the last 64 withdrawn keys.
+// Redirects are not followed, and secrets in the set are skipped.
 //
 // # Goroutines and locks
 //

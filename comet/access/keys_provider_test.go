@@ -97,7 +97,7 @@ func TestKeysRotate(t *testing.T) {
 				g.answers(newToken, "later")
 				g.visit(client.WebSocket, inExt(`{"token":"`+newToken+`"}`), "").in()
 				g.answers(oldToken, "later")
-				time.Sleep(fetchPause)
+				time.Sleep(returnTime + refreshPeriod)
 				g.answers(oldToken, "never")
 			})
 		})
@@ -117,6 +117,49 @@ func TestWithdrawnKeyStopsWorking(t *testing.T) {
 			g.answers(token, "later")
 		}
 	})
+}
+
+func TestEachWithdrawnKeyHasItsTimeToReturn(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		firstKeys, first := keyPair(t, "1")
+		secondKeys, second := keyPair(t, "2")
+		thirdKeys, _ := keyPair(t, "3")
+		_, forged := keyPair(t, "1")
+		g, i := guardByURL(t, firstKeys)
+		// A token's first refusal is always temporary, so each is judged after the fetch that it has caused.
+		expect := func(token, want string) {
+			t.Helper()
+			g.handshake(token)
+			time.Sleep(fetchPause + time.Second)
+			g.answers(token, want)
+		}
+		for _, keys := range []string{`{"keys":[]}`, secondKeys, thirdKeys} {
+			i.body.Store(keys)
+			time.Sleep(refreshPeriod)
+			expect(first, "later")
+		}
+		expect(forged, "never")
+		time.Sleep(3 * time.Minute)
+		expect(first, "later")
+		time.Sleep(3 * time.Minute)
+		expect(first, "never")
+		expect(second, "later")
+		i.body.Store(secondKeys)
+		expect(second, "in")
+	})
+}
+
+func TestWithdrawnKeysAreLimited(t *testing.T) {
+	t.Parallel()
+	var p provider
+	var keys []key
+	for n := range 2 * maxKeys {
+		keys = p.updateWithdrawals(&verifier{keys: []key{{id: fmt.Sprint(n)}}}, new(verifier))
+	}
+	if len(keys) != maxKeys || keys[0].id != fmt.Sprint(maxKeys) {
+		t.Errorf("got %d keys from number %s on, want the last %d", len(keys), keys[0].id, maxKeys)
+	}
 }
 
 func TestStrangersCauseFewFetches(t *testing.T) {
