@@ -19,7 +19,10 @@ const UNSUBSCRIBE_PAUSE = 2000;
  * @property {boolean} [wantsList] It gets the list of who is present, not the messages.
  */
 
-/** @typedef {Wish & {reader: Reader, toldIn?: string}} Watcher toldIn is the session in which onSubscribed was called. */
+/**
+ * @typedef {Wish & {reader: Reader, toldIn?: string, isDenied?: boolean}} Watcher toldIn is the session in which onSubscribed was
+ * called. A denied watcher has been told so, and waits for a session in which its subscribe is accepted.
+ */
 
 /**
  * @typedef {object} Topic The watchers of one channel or pattern. It lasts until the server has ended the subscription too.
@@ -50,6 +53,13 @@ export class Channels {
         const {callback, start, wantsList} = wish;
         /** @type {Topic} */
         const topic = this.topics.get(name) ?? {watchers: new Set()};
+        // An application that subscribes again by itself would get each message twice.
+        for (const denied of [...topic.watchers].filter(({isDenied}) => isDenied)) {
+            topic.watchers.delete(denied);
+            this.detachReader(name, denied);
+            this.subscriber.positions.subscriptionOf(name).endCursor();
+            topic.asksForList = false;
+        }
         const othersHaveStarts = [...topic.watchers].some((other) => other.start);
         /** @type {Watcher} */
         const watcher = {...wish, reader: this.subscriber.attachExactly(name, callback, start, othersHaveStarts)};
@@ -85,10 +95,18 @@ export class Channels {
         positions.subscriptionOf(name).forgetReaders((other) => other === reader && !!reader.start); // nobody inherits a start
     }
 
-    /** Ends the callbacks that a refusal applies to. @param {string} name @param {HalleyError} error */
+    /**
+     * Ends the callbacks that a refusal applies to. After a denial by the rules they stay, because a comet ends the session
+     * when its rules grant the subscription.
+     * @param {string} name @param {HalleyError} error
+     */
     refuseWatchers(name, error) {
         const topic = this.topics.get(name);
         if (!topic) {
+            return;
+        }
+        if (error.reason === 'denied_by_not_granting') {
+            this.suspendWatchers(name, topic, error);
             return;
         }
         const lacksOnlyList = topic.asksForList && error.reason === 'no_presence';
@@ -104,6 +122,19 @@ export class Channels {
             this.sendUnsubscribe(name);
         }
         for (const watcher of refused) {
+            this.tellError(name, watcher, error);
+        }
+    }
+
+    /** @param {string} name @param {Topic} topic @param {HalleyError} error */
+    suspendWatchers(name, topic, error) {
+        const untold = [...topic.watchers].filter(({isDenied}) => !isDenied);
+        topic.acceptedIn = undefined;
+        topic.list = undefined;
+        for (const watcher of untold) {
+            watcher.isDenied = true;
+        }
+        for (const watcher of untold) {
             this.tellError(name, watcher, error);
         }
     }
@@ -185,6 +216,7 @@ export class Channels {
             return;
         }
         for (const watcher of topic.watchers) {
+            watcher.isDenied = false;
             const {start, durable, position} = watcher.reader;
             const {state, plain} = this.subscriber.positions.subscriptionOf(name);
             const isSettled = state === 'sent' && !this.subscriber.requests.has(name);
@@ -247,7 +279,8 @@ export class Channels {
         const watchers = topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})));
         const takeMessage = shareMessage(shown, watchers.length + listeners.length);
         for (const {watcher, topic} of watchers) {
-            const isForWatcher = topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage());
+            const isForWatcher =
+                topic.watchers.has(watcher) && (audience === 'all' ? !watcher.isDenied : watcher.reader.claimMessage());
             if (isForWatcher && !watcher.wantsList) {
                 callSafely(watcher.callback, takeMessage());
             } else if (isForWatcher && topic.list) {

@@ -114,6 +114,36 @@ overBoth('a refusal and a removal end the callbacks with their cause, and a late
     assert.deepEqual([removed.errors[0].reason, removed.got, comet.on('/meta/subscribe').length], ['removed', [1], 2]);
 });
 
+overBoth('what the rules have denied continues in the first session that is granted it', async (options) => {
+    const {comet, watch} = await open(options);
+    const denial = {successful: false, error: '403:denied_by_not_granting:subscribe_denied'};
+    const revoked = watch('/durable');
+    await settle();
+    await comet.append();
+    comet.cursors.clear();
+    await comet.push({channel: '/meta/unsubscribe', subscription: '/durable', ...denial});
+    comet.replies['/meta/subscribe'] = () => denial;
+    const [refused, abandoned] = [watch('/plain'), watch('/other')];
+    await settle(1000);
+    abandoned.stop();
+    await comet.append();
+    await settle(1000);
+    assert.deepEqual(
+        comet.on('/meta/unsubscribe').map(({subscription}) => subscription),
+        ['/other'],
+    );
+    await comet.expire();
+    await settle(1000);
+    comet.replies = {};
+    await comet.expire();
+    await settle(1000);
+    await comet.push({channel: '/plain', data: 1}, {channel: '/other', data: 2});
+    await settle(1000);
+    assert.deepEqual([revoked.got, revoked.errors.length, revoked.subscribed], [[101, 102], 1, 2]);
+    assert.deepEqual([refused.got, refused.errors.length, refused.subscribed], [[1], 1, 1]);
+    assert.deepEqual([abandoned.got, abandoned.subscribed], [[], 0]);
+});
+
 withBoth('a callback that throws harms no other, and each has the sender', async (t) => {
     const logged = t.mock.method(console, 'error', () => {});
     const {client, comet} = await open();
