@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/sessionnote"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -160,6 +161,26 @@ func TestFayeLearnsOfALateRefusal(t *testing.T) {
 		a.breakRoom(403)
 		a.post(ann.connect(), "402::")
 	})
+}
+
+func TestPostponedSubscribeEndsItsSessionWithAReason(t *testing.T) {
+	for status, want := range map[int]sessionnote.EndReason{0: sessionnote.RulesChanged, 403: sessionnote.Revoked} {
+		t.Run(string(want), func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				a := newApplication(t, nil)
+				ann := a.login(fayeHello)
+				session := a.node.Server().Session(string(ann))
+				a.breakRoom(500)
+				a.post(ann.subscribe("/rooms/broken"), succeeded)
+				a.breakRoom(status)
+				a.post(ann.connect(), "402::")
+				if got := sessionnote.EndReasonOf(session); got != want {
+					t.Errorf("got the reason %q, want %q", got, want)
+				}
+			})
+		})
+	}
 }
 
 func TestPostponedSubscribeOfFayeKeepsItsPosition(t *testing.T) {
