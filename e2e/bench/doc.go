@@ -23,6 +23,10 @@
 //
 //	HALLEY_PUSH=5 go test -tags e2e ./e2e/bench -run 'TestPush$' -v -timeout 30m
 //
+// And what it costs them that a client's next connect confirms its messages, beside the last release:
+//
+//	HALLEY_CONFIRM=3 go test -tags e2e ./e2e/bench -run 'TestConfirm$' -v
+//
 // And what a message across a link costs two comets, beside two CometD servers:
 //
 //	HALLEY_LINK=5 go test -tags e2e ./e2e/bench -run 'TestLink$' -v
