@@ -10,7 +10,7 @@
 // Another kind of client is a [device], with its line in [newDevices]. A library in JavaScript needs only a driver in
 // testdata/clients/audit/page.js. Another kind of publisher is a [publisher], with its line in [audit].
 //
-// Plain channels have an audit of their own, [auditPlainChannels].
+// Plain channels have audits of their own, [auditPlainChannels] and [TestPlainChannelsBehindAProxy].
 package audit
 
 import (

@@ -32,7 +32,8 @@ const (
 type plainTraffic struct {
 	t       *testing.T
 	cluster *plainCluster
-	// stop returns when the last publish has its response.
+	// repeat does something at intervals until stop, which returns when the last publish has its response.
+	repeat     func(pause time.Duration, action func())
 	stop       func()
 	lastNumber atomic.Int64
 
@@ -44,7 +45,7 @@ type plainTraffic struct {
 // listener is a client with one subscription, which it renews in each session.
 type listener struct {
 	client       *peer.Client
-	comet        *plainComet
+	comet        *plainComet // nil if a balancer chooses
 	subscription string
 }
 
@@ -54,34 +55,40 @@ type plainMessage struct {
 	sent, confirmed      time.Time
 }
 
-func startPlainTraffic(t *testing.T, cluster *plainCluster, seed uint64) *plainTraffic {
-	hosts := map[string]*peer.Host{}
-	for _, project := range []string{peer.JavaScript(), "faye"} {
-		hosts[project] = peer.StartHost(t, project, "")
-	}
+// newPlainTraffic has no listeners yet, and publishes nothing.
+func newPlainTraffic(t *testing.T, cluster *plainCluster) *plainTraffic {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	p := &plainTraffic{t: t, cluster: cluster, stop: func() { cancel(); running.Wait() }}
-	repeat := func(pause time.Duration, action func()) {
+	p.repeat = func(pause time.Duration, action func()) {
 		running.Go(func() {
 			for pace := time.Tick(pause); ctx.Err() == nil; <-pace {
 				action()
 			}
 		})
 	}
+	return p
+}
+
+func startPlainTraffic(t *testing.T, cluster *plainCluster, seed uint64) *plainTraffic {
+	hosts := map[string]*peer.Host{}
+	for _, project := range []string{peer.JavaScript(), "faye"} {
+		hosts[project] = peer.StartHost(t, project, "")
+	}
+	p := newPlainTraffic(t, cluster)
 
 	// The faults begin when both libraries are loaded.
 	arrivals := rand.New(rand.NewPCG(seed, 1))
 	for _, project := range []string{peer.JavaScript(), "faye"} {
 		p.addListener(arrivals, hosts[project], project).Connected(proc.Patience, 0)
 	}
-	repeat(arrivalPause, func() {
+	p.repeat(arrivalPause, func() {
 		project := pick(arrivals, []string{peer.JavaScript(), "faye"})
 		p.addListener(arrivals, hosts[project], project)
 	})
 	for i, m := range cluster.comets {
 		random := rand.New(rand.NewPCG(seed, uint64(2+i)))
-		repeat(publishPause, func() { p.publish(m, p.drawChannel(random)) })
+		p.repeat(publishPause, func() { p.publish(m, p.drawChannel(random)) })
 	}
 	return p
 }
@@ -107,11 +114,16 @@ func (p *plainTraffic) addListener(random *rand.Rand, host *peer.Host, project s
 		URL:       "http://" + l.comet.addr + cloud.Path,
 		Transport: pick(random, []string{peer.WebSocket, peer.LongPolling}),
 	})
+	l.client.Name += " at " + l.comet.name
+	p.subscribe(l)
+	return l.client
+}
+
+func (p *plainTraffic) subscribe(l listener) {
 	l.client.Subscribe(l.subscription)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listeners = append(p.listeners, l)
-	return l.client
 }
 
 func (p *plainTraffic) drawChannel(random *rand.Rand) string {

@@ -87,8 +87,8 @@ func checkNoUntoldGaps(sessions []*plainSession, messages []plainMessage) error 
 	var gaps []string
 	for _, s := range sessions {
 		if m, found := s.findUntoldGap(messages); found {
-			gaps = append(gaps, fmt.Sprintf("%s at %s, subscribed to %s since %s, lacks message %s on %s, published at %s at %s",
-				s.client.Name, s.comet.name, s.subscription, s.subscribed.Format(clockFormat),
+			gaps = append(gaps, fmt.Sprintf("%s, subscribed to %s since %s, lacks message %s on %s, published at %s at %s",
+				s.client.Name, s.subscription, s.subscribed.Format(clockFormat),
 				m.data, m.channel, m.comet, m.sent.Format(clockFormat)))
 		}
 	}

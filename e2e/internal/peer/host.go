@@ -153,6 +153,20 @@ func (c *Client) Return(channels ...string) {
 	c.tell(map[string]any{"cmd": "return", "channels": channels})
 }
 
+// Freeze has the browser freeze a tab's page, as it does in the background.
+func (c *Client) Freeze() {
+	c.tb.Helper()
+	mark := c.Mark()
+	c.tell(map[string]any{"cmd": "freeze"})
+	c.await(c.tb, proc.Patience, mark, c.Name+" is frozen", func(e Event) bool { return e.Event == "frozen" })
+}
+
+// Thaw lets a frozen page run again.
+func (c *Client) Thaw() {
+	c.tb.Helper()
+	c.tell(map[string]any{"cmd": "thaw"})
+}
+
 // line gives an event to the client of its tab.
 func (h *Host) line(text string) {
 	var to struct{ Tab string }

@@ -1,10 +1,12 @@
 // Clients in the tabs of one real browser. Each is opened, and told what to do, by lines of JSON
 // on stdin that name its tab; what it tells on stdout carries the name, too. The words are those of the
-// clients in Node, see ../README.md; four are for the browser alone:
+// clients in Node, see ../README.md; six are for the browser alone:
 //
 //   {"tab":"1","cmd":"open","library":"node9","url":"...","transport":"...","ack":true,"page":"http://localhost:8080","jar":"1","reload":true}
 //   {"tab":"1","cmd":"leave"}     for an empty page; CometD's reload extension keeps the session
 //   {"tab":"1","cmd":"return","channels":["/chat"]}
+//   {"tab":"1","cmd":"freeze"}    as the browser freezes a page in the background
+//   {"tab":"1","cmd":"thaw"}
 //   {"tab":"1","cmd":"close"}
 //
 // reload registers CometD's extension of that name, and resume loads halley.js from the server. library is the directory of the client beside this one; page is the origin of its page, by default
@@ -89,6 +91,12 @@ async function load({ page, options }) {
 const browser = await launch('--disable-features=LocalNetworkAccessChecks', '--renderer-process-limit=2', ...process.argv.slice(2));
 const tabs = new Map(); // name: a promise of the tab, which ends when all it was told is done
 
+// Chromium freezes only a hidden page, and Playwright keeps each page visible. Only Playwright's own DevTools session can undo
+// that, and its public API does not offer that session.
+function devtoolsOf(page) {
+  return page._connection.toImpl(page).delegate._mainFrameSession._client;
+}
+
 async function obey(tab, c) {
   switch (c.cmd) {
     case 'leave':
@@ -100,6 +108,14 @@ async function obey(tab, c) {
     case 'return':
       tab.options.channels = c.channels;
       await load(tab);
+      break;
+    case 'freeze':
+      await devtoolsOf(tab.page).send('Emulation.setFocusEmulationEnabled', { enabled: false });
+      await devtoolsOf(tab.page).send('Page.setWebLifecycleState', { state: 'frozen' });
+      tell(c.tab, 'frozen');
+      break;
+    case 'thaw':
+      await devtoolsOf(tab.page).send('Page.setWebLifecycleState', { state: 'active' });
       break;
     case 'close':
       await tab.page.close();
