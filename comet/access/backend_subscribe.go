@@ -164,11 +164,11 @@ func (p *Policy) retrySubscribes(s *comet.Session, all *postponements, pause tim
 		if next != nil {
 			why = p.retrySubscribe(s, all, next)
 		} else if overflow {
-			why = sessionnote.RulesChanged
+			why = sessionnote.BackendFailed
 		}
 		switch {
-		case why != "":
-			sessionnote.Expire(s, why)
+		case why != sessionnote.None:
+			sessionnote.End(s, why)
 		case next == nil:
 		case pause < longPause:
 			p.retrySubscribes(s, all, 2*pause)
@@ -184,7 +184,7 @@ func (p *Policy) retrySubscribe(s *comet.Session, all *postponements, one *postp
 	switch {
 	case answer == nil:
 		if p.forgetSubscribe(all, one.name) {
-			return sessionnote.RulesChanged
+			return sessionnote.BackendFailed
 		}
 	case errors.Is(answer, backend.ErrRefused):
 		if p.forgetSubscribe(all, one.name) && s.Attribute(attributeFaye) != nil {
@@ -193,5 +193,5 @@ func (p *Policy) retrySubscribe(s *comet.Session, all *postponements, one *postp
 	case errors.Is(answer, backend.ErrNotFound) && time.Since(one.since) > notFoundTime:
 		p.forgetSubscribe(all, one.name)
 	}
-	return ""
+	return sessionnote.None
 }

@@ -49,7 +49,7 @@ func TestRulesThatGrantADeniedSubscriptionEndItsSession(t *testing.T) {
 		_ = writer.Publish(t.Context(), "/sport", "1")
 
 		reloadTwice(t, path, openRules("/news", "/weather"))
-		g.expectSession("after an unrelated grant", refused, "")
+		g.expectSession("after an unrelated grant", refused, sessionnote.None)
 
 		overwrite(t, path, openRules("/news", "/sport"))
 		awaitReload()
@@ -59,11 +59,11 @@ func TestRulesThatGrantADeniedSubscriptionEndItsSession(t *testing.T) {
 		awaitReload()
 		g.expectSession("whose subscription was ended", revoked, sessionnote.RulesChanged)
 		g.expectSession("whose subscribe was refused", refused, sessionnote.RulesChanged)
-		g.expectSession("that was denied nothing", untouched, "", "/news")
-		g.expectSession("that is still denied", stillDenied, "")
-		g.expectSession("that has subscribed since", resubscribed, "", "/sport")
-		g.expectSession("that has unsubscribed", unsubscribed, "")
-		g.expectSession("that has only published", publisher, "")
+		g.expectSession("that was denied nothing", untouched, sessionnote.None, "/news")
+		g.expectSession("that is still denied", stillDenied, sessionnote.None)
+		g.expectSession("that has subscribed since", resubscribed, sessionnote.None, "/sport")
+		g.expectSession("that has unsubscribed", unsubscribed, sessionnote.None)
+		g.expectSession("that has only published", publisher, sessionnote.None)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestRulesThatGrantADeniedCreationEndItsSession(t *testing.T) {
 		g := guard(t, func(c *Config) { c.RulesFile = path })
 		s, _ := g.denied("/sport")
 		reloadTwice(t, path, fmt.Sprintf(rules, "/spotr"))
-		g.expectSession("while the creation is denied", s, "")
+		g.expectSession("while the creation is denied", s, sessionnote.None)
 		reloadTwice(t, path, fmt.Sprintf(rules, "/sport"))
 		g.expectSession("when it is granted", s, sessionnote.RulesChanged)
 	})
@@ -98,7 +98,7 @@ func TestChangedRulesSpareASessionThatTheProgramHasDenied(t *testing.T) {
 		}, func(c *Config) { c.RulesFile = path })
 		s, _ := g.denied("/news", "/sport")
 		reloadTwice(t, path, openRules("/news", "/sport"))
-		g.expectSession("after the change", s, "")
+		g.expectSession("after the change", s, sessionnote.None)
 	})
 }
 

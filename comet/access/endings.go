@@ -26,7 +26,7 @@ func (e *ending) endIfDue(s *comet.Session) bool {
 	if !wasWaiting || !isLive(s) || !e.isDue(s) {
 		return false
 	}
-	sessionnote.Expire(s, e.reason)
+	sessionnote.End(s, e.reason)
 	return true
 }
 

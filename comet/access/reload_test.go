@@ -56,8 +56,8 @@ func (g *guarded) expectSession(when string, s *comet.Session, wantEnd sessionno
 	g.t.Helper()
 	synctest.Wait()
 	isLive := g.server.Session(s.ID()) != nil
-	if got := sessionnote.EndReasonOf(s); got != wantEnd || isLive != (wantEnd == "") {
-		g.t.Errorf("%s: got the end %q and live %v, want the end %q", when, got, isLive, wantEnd)
+	if got := sessionnote.EndReasonOf(s); got != wantEnd || isLive != (wantEnd == sessionnote.None) {
+		g.t.Errorf("%s: got the end %v and live %v, want the end %v", when, got, isLive, wantEnd)
 	}
 	if got := slices.Sorted(slices.Values(s.Subscriptions())); isLive && !slices.Equal(got, wantChannels) {
 		g.t.Errorf("%s: got the subscriptions %q, want %q", when, got, wantChannels)
@@ -74,11 +74,11 @@ func TestChangedRulesEndWhatTheyDeny(t *testing.T) {
 
 		overwrite(t, path, openRules("/news/local"))
 		awaitReload()
-		g.expectSession("after one reading", plain, "", "/sport")
+		g.expectSession("after one reading", plain, sessionnote.None, "/sport")
 		awaitReload()
-		g.expectSession("a client that can be told", told, "", "/news/local")
+		g.expectSession("a client that can be told", told, sessionnote.None, "/news/local")
 		g.expectSession("a plain client", plain, sessionnote.Revoked)
-		g.expectSession("a client that has lost nothing", untouched, "", "/news/local")
+		g.expectSession("a client that has lost nothing", untouched, sessionnote.None, "/news/local")
 	})
 }
 
@@ -101,7 +101,7 @@ func TestHalfWrittenRulesEndNothing(t *testing.T) {
 					awaitReload()
 				}
 				time.Sleep(time.Minute)
-				g.expectSession("at the end", s, "", "/sport")
+				g.expectSession("at the end", s, sessionnote.None, "/sport")
 			})
 		})
 	}
@@ -154,12 +154,12 @@ func TestRemovedKeyEndsItsSessions(t *testing.T) {
 		for _, keys := range [][]byte{set(kept), set(leaked, kept), set(kept)} {
 			overwrite(t, path, string(keys))
 			awaitReload()
-			g.expectSession("while no two readings lack the key", thief, "")
+			g.expectSession("while no two readings lack the key", thief, sessionnote.None)
 		}
 		awaitReload()
 		g.expectSession("signed with the removed key", thief, sessionnote.KeyRemoved)
-		g.expectSession("signed with the other key", user, "")
-		g.expectSession("without a token", visitor, "")
+		g.expectSession("signed with the other key", user, sessionnote.None)
+		g.expectSession("without a token", visitor, sessionnote.None)
 	})
 }
 
@@ -173,7 +173,7 @@ func TestKeyThatAProviderWithdrawsEndsItsSessions(t *testing.T) {
 		for _, outage := range []string{"hang", "<html>", `{"keys":[]}`} {
 			provider.body.Store(outage)
 			time.Sleep(refreshPeriod + time.Minute)
-			g.expectSession("while the provider responds with "+outage, s, "")
+			g.expectSession("while the provider responds with "+outage, s, sessionnote.None)
 		}
 		provider.body.Store(others)
 		time.Sleep(2 * fetchPause)
@@ -197,8 +197,8 @@ func TestRemovedKeyEndsNoOtherSession(t *testing.T) {
 			overwrite(t, path, string(keys))
 			awaitReload()
 		}
-		g.expectSession("with an expired token", expired, "")
-		g.expectSession("with the key that one reading lacked", cutOff, "")
+		g.expectSession("with an expired token", expired, sessionnote.None)
+		g.expectSession("with the key that one reading lacked", cutOff, sessionnote.None)
 	})
 }
 
@@ -212,7 +212,7 @@ func TestChangedRulesJudgeEachUserByTheClaims(t *testing.T) {
 		overwrite(t, path, "rules: [{channel: /staff, allow: [subscribe], claims: [{name: role, equals: staff}]}]")
 		awaitReload()
 		awaitReload()
-		g.expectSession("with the claim", staff, "", "/staff")
+		g.expectSession("with the claim", staff, sessionnote.None, "/staff")
 		g.expectSession("without the claim", guest, sessionnote.Revoked)
 	})
 }
@@ -242,7 +242,7 @@ func TestChangedRulesSpareWhatTheyNeverDecided(t *testing.T) {
 		overwrite(t, path, openRules("/news"))
 		awaitReload()
 		awaitReload()
-		g.expectSession("a client", remote, "", "/extra")
+		g.expectSession("a client", remote, sessionnote.None, "/extra")
 		if s := local.Session(); s == nil || !s.Subscribed("/sport") {
 			t.Error("the local session has lost its subscription, want it kept")
 		}
@@ -260,7 +260,7 @@ func TestRulesThatAreNestedTooDeeplyLeaveTheFormerOnes(t *testing.T) {
 		if got := fmt.Sprint(g.logged.All()); !strings.Contains(got, path) || !strings.Contains(got, "more than 100 levels") {
 			t.Errorf("got the log %.1000s, want the file's name and the limit", got)
 		}
-		g.expectSession("after the reload", g.connected("{}", "/news"), "", "/news")
+		g.expectSession("after the reload", g.connected("{}", "/news"), sessionnote.None, "/news")
 	})
 }
 

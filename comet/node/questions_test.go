@@ -164,8 +164,8 @@ func TestFayeLearnsOfALateRefusal(t *testing.T) {
 }
 
 func TestPostponedSubscribeEndsItsSessionWithAReason(t *testing.T) {
-	for status, want := range map[int]sessionnote.EndReason{0: sessionnote.RulesChanged, 403: sessionnote.Revoked} {
-		t.Run(string(want), func(t *testing.T) {
+	for status, want := range map[int]sessionnote.EndReason{0: sessionnote.BackendFailed, 403: sessionnote.Revoked} {
+		t.Run(want.Code, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				a := newApplication(t, nil)

@@ -30,6 +30,9 @@ const (
 	ByRefusal
 )
 
+// None is the reason of a session that goes on.
+var None EndReason
+
 // The reasons why a session ends. The manual's page on reason codes explains them.
 var (
 	Disconnected = define("", "disconnected", ByClient)

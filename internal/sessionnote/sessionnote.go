@@ -36,7 +36,7 @@ func OrderOf(s Session) EndReason {
 // SetEndReason is called by the comet when a session has ended, before it calls the listeners.
 func SetEndReason(s Session, why EndReason) { s.SetAttribute(endAttribute, why) }
 
-// EndReasonOf returns why the session has ended. It is zero for a live one.
+// EndReasonOf returns why the session has ended. It is [None] for a live one.
 func EndReasonOf(s Session) EndReason {
 	why, _ := s.Attribute(endAttribute).(EndReason)
 	return why

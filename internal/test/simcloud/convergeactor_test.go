@@ -6,7 +6,6 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/sessionnote"
 	"github.com/halleycomet/halley/internal/test/simcloud"
 )
 
@@ -49,7 +48,7 @@ func (a *actor) must(err error) {
 func (a *actor) login(user string) *comet.LocalSession {
 	session := a.Server.NewLocalSession()
 	a.must(session.Handshake(""))
-	sessionnote.SetEndReason(session.Session(), sessionnote.MissedMessages) // A gap spares a session that seems to await its end already.
+	session.Session().SetAttribute("halley.missed", true) // A gap spares a session that seems to await its end already.
 	a.must(a.Seti().Associate(user, session.Session()))
 	a.users[user] = session
 	return session
