@@ -70,8 +70,8 @@ type Config struct {
 	// 1 s.) In the first 10 s after a break, a link also tries once a second.
 	MinBackoff, MaxBackoff time.Duration
 
-	// ForgetAfter is how long to dial an unreachable comet that is known only from another comet, not from
-	// the configuration or the cluster. A forgotten comet can rejoin by linking to this comet. Without a
+	// ForgetAfter is how long to dial an unreachable comet that is known only from another comet, or that the gossip
+	// has given up while it may still have the link's session. A forgotten comet can rejoin by linking to this comet. Without a
 	// cluster, comets also announce their peers again after each tenth of this time. Default 10 min. CometD
 	// never forgets.
 	ForgetAfter time.Duration

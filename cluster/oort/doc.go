@@ -68,9 +68,13 @@
 // # Broken links
 //
 // The peer keeps a link's session and its messages for its max-interval, 10 s by default. So a link that breaks
-// reconnects at once, and then at least once a second for 10 s. It is kept for that long even if the gossip gives the
-// peer up, but moves and components then no longer wait for it. TCP keepalives reveal within about 2 s that only the
+// reconnects at once, and then at least once a second for 10 s. TCP keepalives reveal within about 2 s that only the
 // peer's end of a connection was reset.
+//
+// A peer that was paused still has the session when it wakes, and queues there what it publishes next. So a broken link
+// always tries its old session first, unless another incarnation has appeared at its URL. It does so at once when the peer
+// handshakes or returns to the gossip. If the gossip gives the peer up, the link is kept for [Config.ForgetAfter], but
+// nothing waits for it.
 //
 // Cloud.Confirmed also waits for a broken link. So that the clients of a dead comet return without delay, it stops
 // waiting when an attempt to reconnect has failed, the gossip has given the peer up, or one wait has timed out.

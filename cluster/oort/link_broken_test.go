@@ -1,7 +1,9 @@
 package oort
 
 import (
+	"context"
 	"errors"
+	"net"
 	"testing"
 	"time"
 
@@ -96,6 +98,26 @@ func TestBreakOfALateLinkBeginsNoNewWait(t *testing.T) {
 		l.connectionChanged(evCut)
 		if !startConfirmed(t.Context(), c, "/chat")() {
 			t.Error("a subscribe waits again for a link that has timed out")
+		}
+	})
+}
+
+func TestSignOfLifeEndsADialThatHangs(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		c, _ := newTestCloud(t, nil)
+		c.cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		l := c.joinedLink(urlB, "id-b")
+		l.retryNow = func() {}
+		l.connectionChanged(evCut)
+		time.AfterFunc(2*time.Second, func() { c.handshakeFrom(t, "s2", extOf(urlB, "id-b")) })
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		if _, err := l.dial(ctx, "tcp", "b:80"); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, want the dial to be cancelled when the comet handshakes", err)
 		}
 	})
 }

@@ -27,8 +27,8 @@ func TestShouldKeep(t *testing.T) {
 		{"up by gossip", link{state: Dialing, gossip: gossipUp, downSince: ago(time.Hour)}, true, 0},
 		{"left by gossip", link{state: Joined, gossip: gossipLeft}, false, 0},
 		{"failed by gossip, but connected", link{state: Joined, gossip: gossipFailed}, true, 0},
-		{"failed by gossip, and broken", link{state: Broken, gossip: gossipFailed, downSince: ago(4 * time.Second)}, true, 6 * time.Second},
-		{"failed by gossip, and broken for too long", link{state: Broken, gossip: gossipFailed, downSince: ago(10 * time.Second)}, false, 0},
+		{"failed by gossip, and broken", link{state: Broken, gossip: gossipFailed, downSince: ago(4 * time.Second)}, true, 56 * time.Second},
+		{"failed by gossip, and broken for too long", link{state: Broken, gossip: gossipFailed, downSince: ago(forget)}, false, 0},
 		{"failed by gossip, and without a session", link{state: Dialing, gossip: gossipFailed, downSince: now}, false, 0},
 		{"announced, connected", link{state: Joined, downSince: ago(time.Hour)}, true, 0},
 		{"announced, down for a while", link{state: Broken, downSince: ago(20 * time.Second)}, true, 40 * time.Second},
@@ -83,7 +83,7 @@ func TestApplyView(t *testing.T) {
 	c.mu.Unlock()
 	apply(cometNode(urlC, "3", cluster.Failed, 3))
 	equal(t, "links: taken for dead, and able to resume", c.linkURLs(), []string{urlC})
-	l.downSince = l.downSince.Add(-resumeGrace)
+	l.downSince = l.downSince.Add(-c.cfg.ForgetAfter)
 	apply(cometNode(urlC, "3", cluster.Failed, 3))
 	equal(t, "links: taken for dead, and broken for too long", c.linkURLs(), nil)
 

@@ -124,17 +124,18 @@ func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 		}, true},
 		{"it was not restarted: the session may be taken up again", func(c *Cloud, l *link) {
 			l.connectionChanged(evCut)
+			time.Sleep(time.Minute)
 			c.handshakeFrom(t, "s2", extOf(urlB, "old"))
 		}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			testenv.Run(t, func(t *testing.T) { // no time passes
+			testenv.Run(t, func(t *testing.T) {
 				c, _ := newTestCloud(t, nil)
 				c.applyView(&cluster.View{Nodes: []cluster.Node{cometNode(urlB, "1", cluster.Up, 1)}})
 				c.handshakeFrom(t, "s1", extOf(urlB, "old"))
 				l := c.joinedLink(urlB, "old")
 				aborted := false
-				l.cancelClient = func() { aborted = true }
+				l.cancelClient, l.retryNow = func() { aborted = true }, func() {}
 				tt.happens(c, l)
 				if aborted != tt.aborted {
 					t.Errorf("dialled anew at once: %v, want %v", aborted, tt.aborted)

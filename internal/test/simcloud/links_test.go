@@ -1,6 +1,9 @@
 package simcloud_test
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,7 +38,75 @@ func TestLinkResumesAfterTheGossipHasGivenUp(t *testing.T) {
 	})
 }
 
-// The link to the killed comet is kept for 10 s, which must delay neither the moves nor the stop.
+// A frozen comet's timers keep running, unlike those of a paused process. So its long max-interval keeps the links' sessions.
+func TestCometThatWakesEndsNoSessionAtTheOthers(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		awake := c.AddComets(1)[0]
+		paused := c.AddComets(1, func(cfg *simcloud.CometConfig) { cfg.Server.MaxInterval = time.Hour })[0]
+		s := &gapScene{c, awake, paused}
+		reader := s.listen("/news")
+
+		paused.Freeze()
+		time.Sleep(2 * time.Minute)
+		s.publish(1, "/news")
+		paused.Heal()
+		s.mustHaveSessions(map[*simcloud.Client]int{reader: 1})
+		if got := reader.Messages("/news"); len(got) != 1 {
+			c.Errorf("got %d messages, want the one that the comet published as it woke", len(got))
+		}
+	})
+}
+
+// The others still try their old sessions at the comet, with long pauses or with dials that hang.
+func TestCometThatReturnsIsLinkedAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]func(k *simcloud.Comet) (comeBack func()){
+		"restarted":               func(k *simcloud.Comet) func() { k.Kill(); return k.Start },
+		"restarted with its host": func(k *simcloud.Comet) func() { k.Swallow(); k.Kill(); return func() { k.Heal(); k.Start() } },
+		"connections refused":     func(k *simcloud.Comet) func() { k.Refuse(); k.Cut(); return k.Heal },
+		"packets lost":            func(k *simcloud.Comet) func() { k.Cut(); k.Swallow(); return k.Heal },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simcloud.Test(t, func(c *simcloud.Cloud) {
+				comets := c.AddComets(2)
+				stays, leaves := comets[0], comets[1]
+				comeBack := leave(leaves)
+				time.Sleep(time.Minute)
+				comeBack()
+				c.Until("the gossip has the comet", func() bool { return stays.Sees(leaves) == cluster.Up })
+				if took := c.Until("it is linked", func() bool { return stays.LinkedTo(leaves) }); took > time.Second {
+					c.Errorf("the link took %v longer than the gossip, want at most 1 s", took)
+				}
+			})
+		})
+	}
+}
+
+func TestDeadCometIsForgotten(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		var dials atomic.Int64
+		c.AddComets(1, func(cfg *simcloud.CometConfig) {
+			dial := cfg.Links.Dial
+			cfg.Links.ForgetAfter = time.Minute
+			cfg.Links.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				dials.Add(1)
+				return dial(ctx, network, address)
+			}
+		})
+		c.AddComets(1)[0].Kill()
+		time.Sleep(time.Minute + time.Second)
+		before := dials.Load()
+		time.Sleep(time.Minute)
+		if later := dials.Load() - before; before > 30 || later != 0 {
+			c.Errorf("got %d dials in the first minute and %d later, want at most 30 and none", before, later)
+		}
+	})
+}
+
+// The link to the killed comet is kept for minutes, which must delay neither the moves nor the stop.
 func TestSessionsMoveSoonAfterAnotherCometWasKilled(t *testing.T) {
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
