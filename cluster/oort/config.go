@@ -53,8 +53,8 @@ type Config struct {
 	// publish. Default 16 MiB.
 	MaxMessageSize int64
 
-	// ConfirmTimeout limits how long [Cloud.Confirmed] waits for the other comets, and how long a comet that starts
-	// waits for one that makes no progress. Default 1 s.
+	// ConfirmTimeout limits how long [Cloud.Confirmed] and [Cloud.AwaitCheckpoint] wait for the other comets, and how long a
+	// comet that starts waits for one that makes no progress. Default 1 s.
 	ConfirmTimeout time.Duration
 
 	// JoinRetry is the pause before repeating a join, or a change of subscriptions, that the peer

@@ -31,7 +31,7 @@ func TestConsistencyCheck(t *testing.T) {
 			return func() { c.interests[channel].local = true }
 		}},
 		{"which is confirmed", func() func() {
-			c.confirmWaits[channel] = &confirmWait{waiting: 1}
+			c.confirmWaits[confirmation{channel: channel}] = &confirmWait{waiting: 1}
 			return func() { clear(c.confirmWaits) }
 		}},
 		{"mute is true", func() func() {

@@ -127,6 +127,9 @@
 // until its session here ends; a link that breaks and resumes is neither a leave nor a join. Nothing is queued on the
 // receiving side: a message is passed to its component by the goroutine that has read it.
 //
+// [Cloud.AwaitCheckpoint] lets a subscribe wait until Halley's other comets have read what a component has sent them. It shares
+// the rules of [Cloud.Confirmed] for links that are broken or late.
+//
 // # Stepping back
 //
 // A message crosses one link, so all comets that serve clients must be linked with each other. Each comet gossips its

@@ -6,8 +6,9 @@
 //   - A message reaches each session of its user at most once, subscribed or not, and nobody else. It is never kept.
 //     The messages of one sender keep their order. If a link has lost some, the sessions of their users end when it is back.
 //   - Other comets hear of a user's first session here, and of the end of the last, within 50 ms and the time on the
-//     network. Until then, a message from a comet that knows the user from elsewhere misses the new session. A message
-//     for a user that nobody knows goes to all comets.
+//     network. A node confirms a session's subscribe only when Halley's comets have heard of its user. A move waits likewise.
+//     See [Seti.AwaitAnnounced] for the limits of that wait. Before it, a message from a comet that knows the user from
+//     elsewhere may miss the session. A message for a user that nobody knows goes to all comets.
 //   - A comet's users are forgotten when it leaves the cloud: at its goodbye or restart, or when its session here
 //     expires. After any cut or restart, all comets come to know the same users again.
 //   - CometD's lists have no versions, and its servers resend only with the ack extension. Without that, a user who comes
@@ -33,7 +34,7 @@
 //	{"id":1,"ask":"lookup" or "disconnect" or "expire" or "ping","userId":"bob"}
 //	{"id":1,"count":1,"sessions":[…],"recent":[…]}
 //
-// With a "channel", "expire" only removes the user from that.
+// With a "channel", "expire" only removes the user from that. A "ping" follows each round of presences in which a user has come.
 //
 // # Goroutines and locks
 //

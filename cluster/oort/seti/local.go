@@ -19,11 +19,13 @@ type association struct {
 	user  string
 	index int
 	since gaps.Stamp
+	// checkpoint is the same for all sessions of a user. The comets that have reached it know that the user is here.
+	checkpoint uint64
 }
 
 // Associate makes a session one of the user's, until it ends. A session has one user: a later call replaces the earlier
 // one. During the handshake, as in a security policy, the call takes effect if and when the handshake succeeds. For a
-// session that has ended, it does nothing.
+// session that has ended, it does nothing. It does not wait for the other comets; see [Seti.AwaitAnnounced].
 func (s *Seti) Associate(user string, session *comet.Session) error {
 	if !validUser(user) {
 		return fmt.Errorf("seti: associate: %w", ErrUser)
@@ -48,7 +50,7 @@ func (s *Seti) associateLocked(user string, session *comet.Session) {
 		return
 	}
 	s.disassociateLocked(session)
-	s.users[session] = association{user, len(s.sessions[user]), gaps.Now()}
+	s.users[session] = association{user, len(s.sessions[user]), gaps.Now(), s.checkpointOf(user)}
 	s.sessions[user] = append(s.sessions[user], session)
 	if len(s.sessions[user]) == 1 {
 		s.recordLocalChange(user, true)
@@ -73,7 +75,9 @@ func (s *Seti) disassociateLocked(session *comet.Session) {
 	}
 	all := s.sessions[at.user]
 	last := len(all) - 1
-	all[at.index], s.users[all[last]] = all[last], association{at.user, at.index, s.users[all[last]].since}
+	moved := s.users[all[last]]
+	moved.index = at.index
+	all[at.index], s.users[all[last]] = all[last], moved
 	all[last], s.sessions[at.user] = nil, all[:last]
 	delete(s.users, session)
 	if last == 0 {

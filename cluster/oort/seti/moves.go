@@ -71,59 +71,11 @@ func (s *Seti) betweenSends(f func()) (wait func()) {
 	}
 }
 
-// announceNow waits for the announcer's next complete round, and then for the answers to a ping that follows it on each link.
+// announceNow waits until the other comets have reached a new checkpoint, and reports whether all that have a link did.
 func (s *Seti) announceNow(ctx context.Context) bool {
 	s.mu.Lock()
-	if s.nextRound == nil {
-		s.nextRound = make(chan struct{})
-	}
-	announced := s.nextRound
+	checkpoint := s.nextCheckpoint()
 	s.mu.Unlock()
 	wakeUp(s.wakeAnnouncer)
-	select {
-	case <-announced:
-	case <-ctx.Done():
-		return false
-	}
-	s.mu.Lock()
-	r := s.askPeers(question{ask: askPing})
-	s.mu.Unlock()
-	s.awaitAnswers(ctx, r)
-	hasLink := map[string]bool{} // A comet that has crashed loses its link long before its session here expires.
-	if s.cloud != nil {
-		for _, link := range s.cloud.Peers() {
-			hasLink[link.URL] = true
-		}
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for url := range s.peers { // also those that were not awaited, because their link is broken
-		if hasLink[url] && r.answers[url] == nil {
-			return false
-		}
-	}
-	return true
-}
-
-// announceRound is announceToPeers, and releases the callers of announceNow if all peers have been sent all they need.
-func (s *Seti) announceRound() (waits bool) {
-	s.mu.Lock()
-	if s.nextRound != nil {
-		s.awaitedRounds = append(s.awaitedRounds, s.nextRound)
-		s.nextRound = nil
-	}
-	s.mu.Unlock()
-	waits = s.announceToPeers()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.peers {
-		waits = waits || p.resync != resyncNone
-	}
-	if !waits {
-		for _, round := range s.awaitedRounds {
-			close(round)
-		}
-		s.awaitedRounds = nil
-	}
-	return waits
+	return s.cloud.AwaitCheckpoint(ctx, checkpoint)
 }

@@ -40,8 +40,9 @@ type peer struct {
 	gone map[string]struct{}
 
 	// What it must be sent.
-	resync   resync
-	nextList time.Time // not before
+	resync     resync
+	nextList   time.Time // not before
+	checkpoint uint64    // the latest that it was sent
 }
 
 func (p *peer) hasUser(user string) bool {
@@ -97,9 +98,13 @@ func (s *Seti) removePeer(p *peer) {
 func (s *Seti) onSubscribe(from oort.Member, channel string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.peerOf(from); p != nil && channel == channelAll {
+	switch p := s.peerOf(from); {
+	case p == nil:
+	case channel == channelAll:
 		p.observes = true
 		s.scheduleResync(p, resyncReplace)
+	case channel == channelRequests:
+		s.repeatCheckpoint(p)
 	}
 }
 
@@ -190,6 +195,7 @@ func (s *Seti) applyInterimList(p *peer, users []string) {
 // between its pieces.
 func (s *Seti) finishUserList(p *peer) {
 	p.listing, p.listed = false, true
+	s.repeatCheckpoint(p)
 	s.forgetDepartedUsers(p)
 	for user, list := range p.users {
 		if list != p.listNumber {

@@ -128,23 +128,27 @@ func (s *Seti) awaitAnswers(ctx context.Context, r *request) {
 }
 
 // receiveRequest handles a question or an answer.
-func (s *Seti) receiveRequest(from string, data bayeux.RawJSON) {
+func (s *Seti) receiveRequest(from oort.Member, data bayeux.RawJSON) {
 	var id uint64
 	if json.Unmarshal([]byte(data.Field("id")), &id) != nil {
-		s.drops.count(dropMalformed, from)
+		s.drops.count(dropMalformed, from.URL)
 		return
 	}
 	switch ask := data.Field("ask").Text(); ask {
 	case askLookup, askDisconnect, askExpire, askPing:
 		a := s.executeLocally(question{ask, data.Field("userId").Text(), data.Field("channel").Text()})
 		a.ID = id
-		if text, err := bayeux.JSON(a); err != nil || s.cloud.Send(from, channelRequests, text) != nil {
-			s.drops.count(dropUnreachable, from)
+		if text, err := bayeux.JSON(a); err != nil || s.cloud.Send(from.URL, channelRequests, text) != nil {
+			s.drops.count(dropUnreachable, from.URL)
 		}
 	case "":
-		s.receiveAnswer(from, id, data)
+		if id >= firstCheckpoint {
+			s.cloud.NoteCheckpoint(from, id)
+		} else {
+			s.receiveAnswer(from.URL, id, data)
+		}
 	default:
-		s.drops.count(dropMalformed, from)
+		s.drops.count(dropMalformed, from.URL)
 	}
 }
 
