@@ -40,6 +40,18 @@ type confirmation struct {
 	done  chan struct{} // nil for a socket
 }
 
+// ForwardToPeers calls queue, which sends with [Server.SendToPeers] and must not block, and then writes to the links if nobody else
+// does. A following [Server.AwaitPeers] then rarely has to wait. Package seti calls both.
+func (s *Server) ForwardToPeers(queue func()) {
+	if links := &s.forwarding.flusher; links.Borrow() {
+		defer links.Return()
+	}
+	queue()
+}
+
+// AwaitPeers returns when the links to other comets have written what was queued for them, apart from those that are broken or late.
+func (s *Server) AwaitPeers() { s.forwarding.await() }
+
 // await returns when the working links have written all that was queued for them before the call.
 func (f *forwarding) await() {
 	if f.isCaughtUp() {
