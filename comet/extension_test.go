@@ -83,7 +83,7 @@ func TestExtensionOrder(t *testing.T) {
 		for _, r := range remove {
 			r()
 		}
-		mustHold(t, f.post(other, `[{"channel":"/a","clientId":"%","data":2}]`), `{"channel":"/a","data":2},{"channel":"/a","successful":true}`)
+		mustHold(t, f.post(f.unconnected("/a"), `[{"channel":"/a","clientId":"%","data":2}]`), `{"channel":"/a","data":2},{"channel":"/a","successful":true}`)
 	})
 }
 
