@@ -191,18 +191,19 @@ func (s *session) dropStaleLocked() {
 }
 
 // addReplyPositionsLocked adds positions to a connect reply, unless it overtakes messages of the cursors. later are the waiting
-// messages that do not go ahead of it.
-func (s *session) addReplyPositionsLocked(reply *bayeux.Reply, later []*outgoing) {
+// messages that do not go ahead of it. endsLease says that it is written after the leased messages, or not at all.
+func (s *session) addReplyPositionsLocked(reply *bayeux.Reply, later []*outgoing, endsLease bool) {
 	f := s.follower
 	if f == nil || !reply.Successful {
 		return
 	}
 	f.replied = strings.Clone(reply.ID)
-	if s.pushesOverSocketLocked() && s.mailbox.Len() == 0 {
+	mayOvertakeLease := s.mailbox.Leased() > 0 && !endsLease
+	if s.pushesOverSocketLocked() && s.numUndeliveredLocked() == 0 && !mayOvertakeLease {
 		f.cursors.Answered()
 	}
 	if !s.state.isLive() || f.paused || f.stale || time.Since(f.marked) < marksPeriod ||
-		s.mailbox.Leased() > 0 || slices.ContainsFunc(later, hasResumeMark) {
+		mayOvertakeLease || slices.ContainsFunc(later, hasResumeMark) {
 		return
 	}
 	if marks := f.cursors.Marks(s.srv.durable.journal.Delivered()); !marks.Empty() {

@@ -95,6 +95,25 @@ func TestDurableQuietSubscriptionsDoNotExpire(t *testing.T) {
 	})
 }
 
+// Each of this client's connects is answered early, so those replies must bring its position forward.
+func TestDurableQuietSubscriptionsDoNotExpireBesidePlainMessages(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		a := w.comet()
+		u := w.user().join(a, socket, "/d/quiet", "/plain")
+		a.publish("/d/busy", 10)
+		w.settle()
+		for range 25 {
+			a.publish("/plain", 1)
+			w.pass(time.Second)
+		}
+		w.log.Expire(0)
+		u.leave()
+		u.join(w.comet(), socket, "/d/quiet")
+		w.settle()
+		w.equal("gaps", u.gaps, "[]")
+	})
+}
+
 func TestDurableGapsAreTold(t *testing.T) {
 	for _, c := range []struct {
 		name  string

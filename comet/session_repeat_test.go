@@ -54,7 +54,7 @@ func TestFifthRequestForABatchEndsTheSession(t *testing.T) {
 				if got := f.cutsBy("repeated_batch"); got != 1 {
 					t.Errorf("%v sessions were counted, want 1", got)
 				}
-				mustHold(t, fmt.Sprint(logs.FilterMessage("session cut").All()), "/b")
+				mustHold(t, fmt.Sprint(logs.FilterMessageSnippet("same messages").All()), "/b")
 			})
 		})
 	}

@@ -80,7 +80,7 @@ func TestOverflowNamesItsUser(t *testing.T) {
 			}
 		}
 		a.hasRecent("ann", "session_ended queue_full 1")
-		if a.logged.FilterMessage("session cut").FilterField(zap.String("user", "ann")).Len() != 1 {
+		if a.logged.FilterMessageSnippet("queue is full").FilterField(zap.String("user", "ann")).Len() != 1 {
 			a.t.Errorf("got the log %v, want a line about the full queue with the user's name", a.logged.All())
 		}
 	})

@@ -175,7 +175,7 @@ func TestBurstOverflowsTheLinksQueue(t *testing.T) {
 			}
 			c.Network.Heal()
 			awaitAgreement(c, a, b)
-			if c.Logs.FilterMessageSnippet("queue is full").Len()+c.Logs.FilterMessage("session cut").Len() == 0 {
+			if c.Logs.FilterMessageSnippet("queue is full").Len() == 0 {
 				c.Error("nothing was lost")
 			}
 		})
