@@ -138,13 +138,32 @@ func TestMessagesThatLeaveWithAReplyNeedNoOtherOne(t *testing.T) {
 
 func TestEarlyReplyAdvisesNoPause(t *testing.T) {
 	t.Parallel()
+	for _, connectOnly := range []bool{false, true} {
+		testenv.Run(t, func(t *testing.T) {
+			f := start(t, func(c *Config) {
+				c.Interval, c.Timeout, c.MetaConnectDeliverOnly = 2*time.Second, 3*time.Second, connectOnly
+			})
+			client := f.listening()
+			publish(f, f.connected(), "/b", 1)
+			mustHold(t, client.hearsAndIsAsked(t), `"interval":0`)
+			client.say(connectBody)
+			mustHold(t, client.hear(), `"interval":2000`)
+		})
+	}
+}
+
+// Faye's client repeats the unanswered messages of its old session on the WebSocket of its new one.
+func TestMessageOfAnOldSessionTakesNoSocketThatAwaitsAConfirmation(t *testing.T) {
+	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		f := start(t, func(c *Config) { c.Interval, c.Timeout = 2*time.Second, 3*time.Second })
-		client := f.listening()
-		publish(f, f.connected(), "/b", 1)
-		mustHold(t, client.hearsAndIsAsked(t), `"interval":0`)
-		client.say(connectBody)
-		mustHold(t, client.hear(), `"interval":2000`)
+		f := start(t, nil)
+		client, old := f.listening(), f.connected()
+		publish(f, old, "/b", 1)
+		client.hearsAndIsAsked(t)
+		client.say(`[{"channel":"/other","clientId":"` + old + `","data":1}]`)
+		client.hear()
+		client.say(connectAtOnce)
+		mustHold(t, client.hear(), `"successful":true`)
 	})
 }
 

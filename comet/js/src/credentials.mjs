@@ -7,6 +7,12 @@ import {SILENCE} from './links.mjs';
 // have expired on its way, come from a stale cache, or be missing while the backend restarts.
 const REFUSAL_PAUSES = [0, 1000, 2000, 4000, 8000, 14_000];
 
+/**
+ * How long a token is repeated while a comet waits for keys. The comet decides on an unknown key sooner, but only if it sees the
+ * same token again. A longer wait is for a key that was withdrawn, and the application may have a newer token by then.
+ */
+const KEYS_PATIENCE = 25_000;
+
 /** Calls a function of the application, but does not wait for ever. @param {() => unknown} source */
 async function askApplication(source) {
     /** @type {any} */
@@ -61,6 +67,8 @@ export class Credentials {
         /** @type {Promise<string | undefined> | undefined} It is kept until a server has judged it, so an outage costs one token. */
         this.token = undefined;
         this.refusals = 0;
+        /** Since when the token has been refused with keys_pending. @type {number | undefined} */
+        this.pendingSince = undefined;
     }
 
     /** Returns them as the ext of a handshake. */
@@ -72,6 +80,17 @@ export class Credentials {
 
     forgetToken() {
         this.token = undefined;
+        this.pendingSince = undefined;
+    }
+
+    /** Notes a handshake that has failed for now. @param {string} reason */
+    takeFailure(reason) {
+        if (reason === 'keys_pending') {
+            this.pendingSince ??= Date.now();
+            if (Date.now() - this.pendingSince > KEYS_PATIENCE) {
+                this.forgetToken();
+            }
+        }
     }
 
     /** Notes a refused handshake. Returns the pause before the next one, or undefined if the refusal is final. */

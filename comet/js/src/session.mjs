@@ -261,6 +261,7 @@ export class Session {
         const advice = reply.advice ?? {};
         const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || isSessionUnknown(reply));
         if (!this.clientId) {
+            this.credentials.takeFailure(error.reason);
             this.closeLink(error); // the next one has the current cookies
         } else if (hasEnded) {
             this.endSession(error);

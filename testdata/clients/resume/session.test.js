@@ -292,6 +292,17 @@ overBoth('refused tokens end the attempts after half a minute, until reconnect',
     assert.deepEqual([client.state.status, room.subscribed], ['connected', 1]);
 });
 
+overBoth('a token whose key stays pending is repeated for a while, and then replaced', async (options) => {
+    const pending = {successful: false, error: '403:keys_pending:handshake_denied', advice: {reconnect: 'handshake', interval: 3000}};
+    const {client, comet} = await open({...options, token: counter()}, (c) => {
+        c.replies['/meta/handshake'] = ({ext}) => (ext.token === 't1' ? pending : undefined);
+    });
+    await settle(24_000);
+    assert.deepEqual([client.state.status, comet.got.at(-1).ext.token], ['connecting', 't1']);
+    await settle(30_000);
+    assert.equal(client.state.status, 'connected');
+});
+
 overBoth('a stale or missing token for 20 s does not end the client', async (options) => {
     for (const stale of ['stale', undefined]) {
         const end = Date.now() + 20_000;
