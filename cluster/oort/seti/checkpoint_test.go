@@ -137,6 +137,28 @@ func TestSubscribeDoesNotWaitForALostAnswer(t *testing.T) {
 	})
 }
 
+// A comet that starts may ask for the list just before it subscribes. The pause after that list must not hold back its presences.
+func TestSubscribeDoesNotWaitForThePauseBetweenLists(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(2)
+		login(c, k[1], "ann")
+		ann := newcomers(c, k[0], 1)[0]
+		url := k[0].Seti().Comets("ann")[0]
+		k[0].Seti().Resubscribe(url)
+		time.Sleep(10 * time.Millisecond) // The first list has gone.
+		k[0].Seti().Resubscribe(url)
+		if took := subscribeAs(c, k[0], ann, "ann"); took > 60*time.Millisecond {
+			c.Errorf("the subscribe took %v, want at most 60ms", took)
+		}
+		must(c, k[1].Seti().Send("/private", 1, "ann"))
+		time.Sleep(time.Second)
+		if got := received(ann, "/private"); got != "1" {
+			c.Errorf("the new session has got %q, want 1", got)
+		}
+	})
+}
+
 func TestSubscribesOfAStormShareTheirWait(t *testing.T) {
 	t.Parallel()
 	for _, latency := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {

@@ -25,6 +25,14 @@ func (s *Seti) ForgetAndMeet(url string) {
 	s.onSubscribe(m, channelAll)
 }
 
+// Resubscribe is what happens when a comet's link subscribes here anew.
+func (s *Seti) Resubscribe(url string) {
+	s.mu.RLock()
+	m := oort.Member{URL: url, ID: s.peers[url].id}
+	s.mu.RUnlock()
+	s.onSubscribe(m, channelAll)
+}
+
 // HasSentTo reports whether a message to a user has gone to that comet.
 func (s *Seti) HasSentTo(url string) bool {
 	s.mu.RLock()

@@ -102,6 +102,7 @@ func (s *Seti) onSubscribe(from oort.Member, channel string) {
 	case p == nil:
 	case channel == channelAll:
 		p.observes = true
+		p.nextList = time.Time{} // No presence is sent before this list, and subscribes wait for those.
 		s.scheduleResync(p, resyncReplace)
 	case channel == channelRequests:
 		s.repeatCheckpoint(p)
