@@ -137,6 +137,28 @@ func TestSubscribeDoesNotWaitForALostAnswer(t *testing.T) {
 	})
 }
 
+// A comet drops its answer while it has no link from this one. If it is of release 0.10.0, the list that follows the link's
+// subscription may be a second late, so the ping's repetition must not depend on that list.
+func TestPingIsRepeatedWhenTheLinkHasJoined(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(2, func(cfg *simcloud.CometConfig) { cfg.Links.StepBackAfter = time.Hour })
+		ann := newcomers(c, k[0], 1)[0]
+		k[1].Seti().WithholdLists()
+		link := k[0].With(k[1].Host).RemotePort(simcloud.BayeuxPort)
+		link.Refuse()
+		link.Cut()
+		time.Sleep(30 * time.Second)
+		must(c, k[0].Seti().Associate("ann", k[0].Server.Session(ann.ClientID())))
+		time.Sleep(time.Second)
+		link.Heal()
+		c.Settle()
+		if took := subscribeAs(c, k[0], ann, ""); took > 60*time.Millisecond {
+			c.Errorf("the subscribe took %v, want at most 60ms", took)
+		}
+	})
+}
+
 // A comet that starts may ask for the list just before it subscribes. The pause after that list must not hold back its presences.
 func TestSubscribeDoesNotWaitForThePauseBetweenLists(t *testing.T) {
 	t.Parallel()

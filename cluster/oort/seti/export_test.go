@@ -2,6 +2,7 @@ package seti
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -31,6 +32,14 @@ func (s *Seti) Resubscribe(url string) {
 	m := oort.Member{URL: url, ID: s.peers[url].id}
 	s.mu.RUnlock()
 	s.onSubscribe(m, channelAll)
+}
+
+// WithholdLists stops an idle announcer for good. Questions are still answered.
+func (s *Seti) WithholdLists() {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wakeAnnouncer = make(chan struct{}, 1)
 }
 
 // HasSentTo reports whether a message to a user has gone to that comet.

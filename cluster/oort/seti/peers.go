@@ -43,6 +43,7 @@ type peer struct {
 	resync     resync
 	nextList   time.Time // not before
 	checkpoint uint64    // the latest that it was sent
+	awaitsLink bool      // that one was sent when its answer could not arrive
 }
 
 func (p *peer) hasUser(user string) bool {
