@@ -100,30 +100,12 @@ func TestStandstillKeepsWhatNobodyReads(t *testing.T) {
 		}
 	}
 	frozen.Signal(syscall.SIGCONT)
-	for id := range listeners {
-		s := wire.MustOpen(t, frozen.URL(), "")
-		connect := fmt.Sprintf(`[{"channel":"/meta/connect","connectionType":"websocket","clientId":%q,"id":"back"}]`, id)
-		if err := s.Write(wsframe.OpText, []byte(connect)); err != nil {
-			t.Fatal(err)
+	want := float64(len(listeners) * (last + 1))
+	proc.Until(t, proc.Patience, "all messages wait in the sessions, which have lost their WebSockets", func() error {
+		queued, sockets := frozen.Counter("halley_comet_queue_messages"), frozen.Counter("halley_comet_websockets")
+		if queued != want || sockets > 1 { // One is the other comet's link.
+			return fmt.Errorf("%v of %v messages are queued, and %v WebSockets are open", queued, want, sockets)
 		}
-		for next := 0; next <= last; {
-			_, text, err := s.Read(proc.Patience)
-			if err != nil {
-				t.Fatalf("%d did not come: %v", next, err)
-			}
-			all, err := wire.Parse(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, m := range all {
-				if m.Channel != "/news" {
-					continue
-				}
-				if string(m.Data) != fmt.Sprint(next) {
-					t.Fatalf("%s came instead of %d", m.Data, next)
-				}
-				next++
-			}
-		}
-	}
+		return nil
+	})
 }

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // While a session moves, it is at two comets, and both get its user's messages. Each comet's mark says which of them takes which.
@@ -71,11 +73,25 @@ func (s *Seti) betweenSends(f func()) (wait func()) {
 	}
 }
 
+const (
+	// announceTimeout is how long a move waits for a comet that is late with its checkpoints. A subscribe would not wait for it.
+	announceTimeout = 2 * time.Second
+	// announcePause is the pause between two looks at such a comet.
+	announcePause = 50 * time.Millisecond
+)
+
 // announceNow waits until the other comets have reached a new checkpoint, and reports whether all that have a link did.
 func (s *Seti) announceNow(ctx context.Context) bool {
 	s.mu.Lock()
 	checkpoint := s.nextCheckpoint()
 	s.mu.Unlock()
 	wakeUp(s.wakeAnnouncer)
-	return s.cloud.AwaitCheckpoint(ctx, checkpoint)
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	for !s.cloud.AwaitCheckpoint(ctx, checkpoint) {
+		if !sleep.For(ctx, announcePause) {
+			return false
+		}
+	}
+	return true
 }
