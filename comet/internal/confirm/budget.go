@@ -6,7 +6,7 @@ import (
 )
 
 // repliesPerSecond keeps the cost of early replies below a twentieth of a processor, for a comet and its balancer together.
-const repliesPerSecond = 1000
+const repliesPerSecond = 500
 
 // Budget limits the early replies of one comet. Beyond it, a message waits for a later period, or until its connect times out.
 // It is safe for concurrent use, and once it is spent, asking it costs a single load.
