@@ -3,8 +3,9 @@ package confirm
 import (
 	"encoding/json"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestEachEventInEachState(t *testing.T) {
@@ -63,7 +64,7 @@ func TestReturnFromAWebSocketWithAnUnconfirmedMessage(t *testing.T) {
 		"a move and a new connection":  {how: Interrupted, moves: true},
 		"a move and a balancer's stop": {how: Interrupted, moves: true, sinceStop: time.Second, goesOn: true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			tracker, stop := New(OtherClient), never
 			tracker.Pushed()
 			tracker.Replied()
@@ -100,7 +101,7 @@ func TestGoodbyeExcusesOnlyARefusedConnect(t *testing.T) {
 		"the stop was over":            {"6", -lastPollsTime, false},
 		"the response itself was lost": {"5", time.Second, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			tracker := New(CometDJavaScript)
 			tracker.Connected(Connect{ID: "4", IsPoll: true, IsAlone: true}, never)
 			tracker.Responded()

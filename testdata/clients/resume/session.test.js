@@ -293,7 +293,11 @@ overBoth('refused tokens end the attempts after half a minute, until reconnect',
 });
 
 overBoth('a token whose key stays pending is repeated for a while, and then replaced', async (options) => {
-    const pending = {successful: false, error: '403:keys_pending:handshake_denied', advice: {reconnect: 'handshake', interval: 3000}};
+    const pending = {
+        successful: false,
+        error: '403:keys_pending:handshake_denied',
+        advice: {reconnect: 'handshake', interval: 3000},
+    };
     const {client, comet} = await open({...options, token: counter()}, (c) => {
         c.replies['/meta/handshake'] = ({ext}) => (ext.token === 't1' ? pending : undefined);
     });
