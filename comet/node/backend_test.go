@@ -100,6 +100,11 @@ const (
 
 // newApplication runs a comet with a fake backend. It must be called in testenv.Run.
 func newApplication(t *testing.T, change func(*node.Config)) *application {
+	return newPreparedApplication(t, change, func(*application) {})
+}
+
+// newPreparedApplication calls prepare before the node runs.
+func newPreparedApplication(t *testing.T, change func(*node.Config), prepare func(*application)) *application {
 	network := testenv.Network(t)
 	network.SetLatency(time.Millisecond)
 	host := network.Host("comet")
@@ -126,6 +131,7 @@ func newApplication(t *testing.T, change func(*node.Config)) *application {
 	if err != nil {
 		t.Fatal(err)
 	}
+	prepare(a)
 	done := make(chan error)
 	go func() { done <- a.node.Run(testhook.WithHost(t.Context(), host)) }()
 	t.Cleanup(func() {

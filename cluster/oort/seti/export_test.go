@@ -1,6 +1,7 @@
 package seti
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -9,6 +10,8 @@ import (
 )
 
 func (s *Seti) ConsistencyCheck() error { return s.consistencyCheck() }
+
+func (s *Seti) AnnounceNow(ctx context.Context) bool { return s.announceNow(ctx) }
 
 func (s *Seti) LimitRemote(bytes int) {
 	s.mu.Lock()

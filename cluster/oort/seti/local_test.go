@@ -11,6 +11,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/sessionnote"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func must(tb testing.TB, err error) {
@@ -89,6 +91,27 @@ func TestAssociateDuringTheHandshake(t *testing.T) {
 	if report, err := s.Lookup(t.Context(), "ann"); err != nil || report.Count != 1 || report.Sessions[0].Comet != "http://alone/cometd" {
 		t.Errorf("%+v, %v", report, err)
 	}
+}
+
+func TestEachLogoutIsTheReasonOfItsEnd(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server, s := newAlone(t)
+		server.SetPolicy(namingPolicy{users: s})
+		var got []sessionnote.EndReason
+		server.AddSessionListener(comet.SessionListener{Removed: func(session *comet.Session, _ comet.Cause) {
+			got = append(got, sessionnote.EndReasonOf(session))
+		}})
+		for _, comeBack := range []bool{true, false} {
+			must(t, server.NewLocalSession().Handshake(`{"user":"ann"}`))
+			_, err := s.Disconnect(t.Context(), "ann", comeBack)
+			must(t, err)
+		}
+		_ = server.NewLocalSession().Handshake(`{"user":"cy"}`) // This user logs out during the handshake.
+		if want := []sessionnote.EndReason{sessionnote.LoggedOut, sessionnote.LoggedOutForGood, sessionnote.LoggedOut}; !slices.Equal(got, want) {
+			t.Errorf("got the reasons %v, want %v", got, want)
+		}
+	})
 }
 
 func TestBadInput(t *testing.T) {
