@@ -220,6 +220,21 @@ func TestDurableGapIsLogged(t *testing.T) {
 	})
 }
 
+func TestEachDurableGapOfAMomentIsLogged(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		core, logs := observer.New(zap.WarnLevel)
+		a := w.comet(func(c *comet.Config) { c.Log = zap.New(core) })
+		for range 3 {
+			u := w.user()
+			u.tracker.SetPosition("/d/x", 1<<52)
+			u.join(a, true, "/d/x")
+		}
+		w.equal("lines", logs.FilterField(zap.String("subscription", "/d/x")).FilterFieldKey("session").Len(), 3)
+	})
+}
+
 func TestDurableChannelsAreOffByDefault(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package comet
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,4 +89,34 @@ func TestRepeatedPollOfFayeIsRecognizedByAnIDWithLetters(t *testing.T) {
 		mustHold(t, f.post(id, connect), `"data":1`)
 		mustHold(t, f.post(id, connect), "402::session_unknown")
 	})
+}
+
+// A client that asks for a timeout of 0 with each poll, or whose connect shares a request, has not failed.
+func TestShortAndMixedPollsEndNoSession(t *testing.T) {
+	t.Parallel()
+	const (
+		held    = `{"channel":"/meta/connect","clientId":"%","id":"#"}`
+		short   = `{"channel":"/meta/connect","clientId":"%","id":"#","advice":{"timeout":0}}`
+		batched = short + `,{"channel":"/other","clientId":"%","data":1}`
+	)
+	for name, polls := range map[string][]string{
+		"short polls":                 {short, short, short},
+		"short polls, then held ones": {short, short, held, held},
+		"held and batched polls":      {held, batched, held, batched, batched},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				id := clientID(t, f.post("?", `[{"channel":"/meta/handshake","advice":{"timeout":60000,"interval":0}}]`))
+				f.post(id, subscribeToB)
+				for i, poll := range polls {
+					f.channel("/b").Publish(nil, i)
+					got := f.post(id, "["+strings.Replace(poll, "#", fmt.Sprint(i+3), 1)+"]")
+					mustHold(t, got, fmt.Sprintf(`"data":%d`, i), `"successful":true`)
+					time.Sleep(2 * time.Second)
+				}
+			})
+		})
+	}
 }

@@ -61,6 +61,42 @@ func TestLogRecordsTheEndsThatAUserMayAskAbout(t *testing.T) {
 			send(f)
 			return client.id
 		}, ""},
+		"a tab is closed without a code": {func(f *fixture) string {
+			client := f.listening()
+			client.closeWith(websocket.CloseNoStatusReceived, "")
+			send(f)
+			return client.id
+		}, ""},
+		"a page closes its socket": {func(f *fixture) string {
+			client := f.listening()
+			client.closeWith(websocket.CloseNormalClosure, "")
+			send(f)
+			return client.id
+		}, ""},
+		"a page closes its socket, returns and vanishes": {func(f *fixture) string {
+			client := f.listening()
+			client.closeWith(websocket.CloseNormalClosure, "")
+			f.post(client.id, connectAtOnce)
+			send(f)
+			return client.id
+		}, "expired 1 false"},
+		"it does not return after a balancer's stop": {func(f *fixture) string {
+			client := f.listening()
+			client.closeWith(websocket.CloseGoingAway, "stopping")
+			send(f)
+			return client.id
+		}, "expired 1 false"},
+		"a program disconnects between two polls": {func(f *fixture) string {
+			id := f.connected("/b")
+			send(f)
+			f.Session(id).Disconnect()
+			return id
+		}, "server 1 false"},
+		"a link is replaced": {func(f *fixture) string {
+			id := f.connected()
+			sessionnote.End(f.Session(id), sessionnote.LinkReplaced)
+			return id
+		}, ""},
 		"it disconnects": {func(f *fixture) string {
 			id := f.connected("/b")
 			send(f)
@@ -103,6 +139,22 @@ func TestLogCountsTheEndsBeyondItsLimit(t *testing.T) {
 		lines, counts := logs.FilterMessage("session cut").Len(), logs.FilterField(zap.Int("omitted", 7)).Len()
 		if lines != recordsPerSecond+1 || counts != 1 {
 			t.Errorf("got %d lines and %d counts of 7 others, want %d and 1", lines, counts, recordsPerSecond+1)
+		}
+	})
+}
+
+func TestLogCountsItsLastOmittedLinesWhenTheCometStops(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		core, logs := observer.New(zap.InfoLevel)
+		t.Cleanup(func() { // This runs after the comet has stopped.
+			if got := logs.FilterField(zap.Int("omitted", 7)).Len(); got != 1 {
+				t.Errorf("got %d counts of 7 omitted lines, want 1", got)
+			}
+		})
+		f := start(t, func(c *Config) { c.Log, c.SweepPeriod = zap.New(core), time.Hour })
+		for range recordsPerSecond + 7 {
+			f.Session(f.handshake()).Expire()
 		}
 	})
 }
