@@ -130,12 +130,7 @@ func (c *Connector) lookUp(ctx context.Context, a *address, ask func(context.Con
 	if err != nil {
 		return nil, err
 	}
-	var all []netip.AddrPort
-	for _, ip := range ips {
-		if addr, ok := netip.AddrFromSlice(ip.IP); ok {
-			all = append(all, netip.AddrPortFrom(addr.Unmap().WithZone(ip.Zone), a.port))
-		}
-	}
+	all := strictdns.WithPort(ips, a.port)
 	if len(all) == 0 {
 		return nil, &net.DNSError{Name: a.name, Err: "no such host", IsNotFound: true}
 	}

@@ -285,25 +285,6 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	})
 }
 
-func TestSilentFamilyHasOnlyAHeadStart(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		all := []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::1]:80"), netip.MustParseAddrPort("192.0.2.1:80")}
-		began := time.Now()
-		conn, err := dialBothFamilies(t.Context(), all, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-			if to.Addr().Is4() {
-				conn, _ := net.Pipe()
-				return conn, nil
-			}
-			<-ctx.Done()
-			return nil, ctx.Err()
-		})
-		if took := time.Since(began); conn == nil || took != fallbackDelay {
-			t.Errorf("got %v after %v, want a connection after %v", err, took, fallbackDelay)
-		}
-	})
-}
-
 // An address that expires between routing and dialling is still returned. Dialling the zero address would be refused, and
 // mark the comet down.
 func TestEventLoopsNeedARecentDialByName(t *testing.T) {

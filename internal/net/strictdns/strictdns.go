@@ -1,23 +1,25 @@
-// Package strictdns keeps a partly failed DNS lookup from replacing the known addresses of a name.
+// Package strictdns keeps a name from leading to a stranger, and a partly failed lookup from replacing its known addresses.
+// Halley looks up every name that it connects to again and again through this package.
 //
-// A lookup is several queries, one for each address family and search domain. If only some of them fail, Go's resolver
-// returns what the others have found. That may be a part of the addresses, or those of a stranger who has the same name in
-// the next search domain.
+// A lookup is several queries, one for each address family and search domain. If some of them fail, or if the name is gone for a
+// while, Go's resolver returns what the others have found. That may be a part of the addresses, or those of a stranger who has
+// the same name in the next search domain.
 //
 // # Guarantees
 //
-// Once a [Resolver] has found a name without a failed query, each lookup of that name with a failed query is an error.
-// Until then it returns partial answers, because at some sites one query always fails. Use it only where the result
-// of an earlier lookup can stand in for a failed one.
+//   - Once a [Resolver] has found a name in a search domain, it never looks in a later one. An earlier one can still take
+//     over, because the name may have been missing there only at first.
+//   - Once it has found the name without a failed query, each lookup with a failed query is an error. Until then it returns
+//     partial answers, because at some sites one query always fails. Its caller needs the result of an earlier lookup to stand in.
+//   - [Dial] does that by itself: after a failed query, it dials the name's last addresses.
 //
-// A query has failed if it ends in a timeout, a network error or SERVFAIL. Go takes REFUSED for an answer.
-// The C library's resolver, which the released
-// programs do not use, hides such failures.
+// A query has failed if it ends in a timeout, a network error or SERVFAIL. Go takes REFUSED for an answer. The C library's
+// resolver, which the released programs do not use, hides such failures. The hosts file comes before all search domains.
 //
 // # Goroutines and locks
 //
 // The lookup of a name that may have a partial answer has a second goroutine, which is cancelled when the lookup returns.
-// Resolver.mu guards the remembered names. Nothing is called while it is held.
+// So has the dial of a name with both kinds of address. Resolver.mu guards the remembered names.
 package strictdns
 
 import (
@@ -37,25 +39,40 @@ type Resolver struct {
 	// Base makes the queries. Nil: the system's resolver.
 	Base *net.Resolver
 
+	configFile string // for tests; empty: the system's
+
 	mu sync.Mutex
-	// Guarded by mu. These hold what has had a complete answer. When recent is full, it replaces older.
-	recent, older map[question]bool
+	// Guarded by mu. When recent is full, it replaces older.
+	recent, older map[question]memory
 }
 
 // question is a name, and the kind of records that a lookup asks for.
 type question struct{ kind, name string }
 
+// memory is what a Resolver remembers of a question.
+type memory struct {
+	fullName    string // the name with the earliest search domain in which it was found
+	wasComplete bool   // fullName has had an answer without a failed query
+
+	// These are for Dial.
+	addresses    []net.IPAddr
+	hasDialError bool // the last dial has failed, so the addresses may be outdated
+}
+
+// askFunc makes one lookup of a name with the given resolver.
+type askFunc[T any] func(ctx context.Context, dns *net.Resolver, name string) (T, error)
+
 // LookupNetIP is like the method of [net.Resolver].
 func (r *Resolver) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	return lookUp(ctx, r, question{network, host}, func(ctx context.Context, dns *net.Resolver) ([]netip.Addr, error) {
-		return dns.LookupNetIP(ctx, network, host)
+	return search(ctx, r, question{network, host}, func(ctx context.Context, dns *net.Resolver, name string) ([]netip.Addr, error) {
+		return dns.LookupNetIP(ctx, network, name)
 	})
 }
 
 // LookupIPAddr is like the method of [net.Resolver].
 func (r *Resolver) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error) {
-	return lookUp(ctx, r, question{"ip", host}, func(ctx context.Context, dns *net.Resolver) ([]net.IPAddr, error) {
-		return dns.LookupIPAddr(ctx, host)
+	return search(ctx, r, question{"ip", host}, func(ctx context.Context, dns *net.Resolver, name string) ([]net.IPAddr, error) {
+		return dns.LookupIPAddr(ctx, name)
 	})
 }
 
@@ -66,7 +83,7 @@ func (r *Resolver) LookupSRV(ctx context.Context, service, proto, name string) (
 		records []*net.SRV
 	}
 	q := question{"srv " + service + " " + proto, name}
-	found, err := lookUp(ctx, r, q, func(ctx context.Context, dns *net.Resolver) (a answer, err error) {
+	found, err := search(ctx, r, q, func(ctx context.Context, dns *net.Resolver, name string) (a answer, err error) {
 		a.cname, a.records, err = dns.LookupSRV(ctx, service, proto, name)
 		return a, err
 	})
@@ -79,12 +96,14 @@ func HasFailedQuery(err error) bool {
 	return ok && dnsErr.Temporary()
 }
 
-// lookUp applies the package's rule to the lookup that ask makes.
-func lookUp[T any](ctx context.Context, r *Resolver, q question, ask func(context.Context, *net.Resolver) (T, error)) (T, error) {
-	base := cmp.Or(r.Base, net.DefaultResolver)
+func (r *Resolver) base() *net.Resolver { return cmp.Or(r.Base, net.DefaultResolver) }
+
+// lookUp applies the rule for failed queries to the lookup of a full name, and remembers that name if it is found.
+func lookUp[T any](ctx context.Context, r *Resolver, q question, name string, ask askFunc[T]) (T, error) {
+	base := r.base()
 	strict := &net.Resolver{PreferGo: base.PreferGo, Dial: base.Dial, StrictErrors: true}
-	if r.wasComplete(q) {
-		return ask(ctx, strict)
+	if known := r.recall(q); known.wasComplete && known.fullName == name {
+		return ask(ctx, strict, name)
 	}
 
 	// Both lookups run at once, because a query that is never answered may leave no time for a second one.
@@ -94,36 +113,38 @@ func lookUp[T any](ctx context.Context, r *Resolver, q question, ask func(contex
 	partialErr := make(chan error, 1)
 	go func() {
 		var err error
-		partial, err = ask(ctx, base)
+		partial, err = ask(ctx, base, name)
 		partialErr <- err
 	}()
-	complete, err := ask(ctx, strict)
-	if HasFailedQuery(err) {
+	found, err := ask(ctx, strict, name)
+	isComplete := !HasFailedQuery(err)
+	if !isComplete {
 		err = <-partialErr
-		return partial, err
+		found = partial
 	}
 	if err == nil {
-		r.noteComplete(q)
+		r.remember(q, func(m *memory) { m.fullName, m.wasComplete = name, isComplete })
 	}
-	return complete, err
+	return found, err
 }
 
-// wasComplete reports whether q has had a complete answer, and keeps that from being forgotten while q is in use.
-func (r *Resolver) wasComplete(q question) bool {
-	r.mu.Lock()
-	isRecent, isOlder := r.recent[q], r.older[q]
-	r.mu.Unlock()
-	if isOlder && !isRecent {
-		r.noteComplete(q)
-	}
-	return isRecent || isOlder
+// recall returns what is known of q, and keeps that from being forgotten while q is in use.
+func (r *Resolver) recall(q question) (known memory) {
+	r.remember(q, func(m *memory) { known = *m })
+	return known
 }
 
-func (r *Resolver) noteComplete(q question) {
+// remember calls change under the lock.
+func (r *Resolver) remember(q question, change func(*memory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.recent == nil || len(r.recent) >= maxNames {
-		r.older, r.recent = r.recent, make(map[question]bool)
+	m, isRecent := r.recent[q]
+	if !isRecent {
+		m = r.older[q]
+		if r.recent == nil || len(r.recent) >= maxNames {
+			r.older, r.recent = r.recent, make(map[question]memory)
+		}
 	}
-	r.recent[q] = true
+	change(&m)
+	r.recent[q] = m
 }

@@ -55,15 +55,16 @@ func TestOnlyUnusedNamesAreForgotten(t *testing.T) {
 	t.Parallel()
 	var r Resolver
 	used, unused := question{name: "used"}, question{name: "unused"}
-	r.noteComplete(used)
-	r.noteComplete(unused)
+	complete := func(m *memory) { m.wasComplete = true }
+	r.remember(used, complete)
+	r.remember(unused, complete)
 	for i := range 3 * maxNames {
-		r.noteComplete(question{name: strconv.Itoa(i)})
-		if !r.wasComplete(used) {
+		r.remember(question{name: strconv.Itoa(i)}, complete)
+		if !r.recall(used).wasComplete {
 			t.Fatalf("a name in use was forgotten after %d others", i)
 		}
 	}
-	if r.wasComplete(unused) {
+	if r.recall(unused).wasComplete {
 		t.Error("an unused name is still remembered")
 	}
 }

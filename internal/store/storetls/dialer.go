@@ -11,6 +11,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"github.com/halleycomet/halley/internal/net/strictdns"
 )
 
 // dialTimeout limits a dial with its greeting and handshake.
@@ -32,7 +34,7 @@ type Dialer struct {
 func (d Dialer) Dial(network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(d.Context, dialTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	conn, err := strictdns.Dial(ctx, new(net.Dialer), network, addr)
 	if err != nil {
 		return nil, err
 	}
