@@ -36,6 +36,11 @@ func (c *Comet) RefusesChecks() bool { return c.refusesChecks.Load() }
 // FailsChecks reports whether the server's latest check has failed. Only then are NoteServed and NoteFailed of use.
 func (c *Comet) FailsChecks() bool { return c.assessment().failsChecks }
 
+// ServesDespiteChecks reports whether the server has lately served a user while it was failing its checks.
+func (c *Comet) ServesDespiteChecks() bool {
+	return c.traffic[KindBayeux].isServed() || c.traffic[KindAppRequest].isServed()
+}
+
 // NoteServed records that the server has served a user's Bayeux request or application request.
 func (c *Comet) NoteServed(k Kind) {
 	if c.FailsChecks() {

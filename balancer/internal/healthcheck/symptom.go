@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"syscall"
 )
 
@@ -44,6 +45,7 @@ func (s Symptom) ShowsApplication() bool { return s == NoSymptom || s == Redirec
 // ResponseError is the error of a check that got a response.
 type ResponseError struct {
 	Symptom Symptom
+	Status  int
 	Err     error
 }
 
@@ -56,13 +58,19 @@ func (c *checker) withSymptom(err error) error {
 	case c.status == 0:
 		return err
 	case c.status/100 == 3:
-		return &ResponseError{Redirect, err}
+		return &ResponseError{Redirect, c.status, err}
 	case c.status == http.StatusServiceUnavailable && c.askedEndpoint:
-		return &ResponseError{Unavailable, err}
+		return &ResponseError{Unavailable, c.status, err}
 	case c.status >= http.StatusInternalServerError:
-		return &ResponseError{ServerError, err}
+		return &ResponseError{ServerError, c.status, err}
 	}
-	return &ResponseError{WrongResponse, err}
+	return &ResponseError{WrongResponse, c.status, err}
+}
+
+// MayRefuseHost reports whether a check has failed with a status that servers give to a Host that is not their own.
+func MayRefuseHost(err error) bool {
+	response, hasResponse := errors.AsType[*ResponseError](err)
+	return hasResponse && slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusMisdirectedRequest}, response.Status)
 }
 
 // GotResponse reports whether a check with this result and error, or its probe, has had an HTTP response.
