@@ -72,9 +72,15 @@ func (p *process) bindListeners(ctx context.Context) (err error) {
 	return err
 }
 
-// closeListeners closes the sockets. It leaves the port file to a successor, or to a predecessor that keeps running.
+// ownsFiles reports whether the port file and the state file belong to this process, and not to a successor or to a
+// predecessor that keeps running.
+func (p *process) ownsFiles() bool {
+	return !p.handedOver.Load() && (p.predecessor == nil || p.tookOver.Load())
+}
+
+// closeListeners closes the sockets.
 func (p *process) closeListeners() {
-	if p.handedOver.Load() || (p.predecessor != nil && !p.tookOver.Load()) {
+	if !p.ownsFiles() {
 		p.listeners.KeepPortFile()
 	}
 	p.listeners.Close()

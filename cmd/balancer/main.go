@@ -19,7 +19,8 @@
 // balancer, or through this one after a restart. A second SIGTERM stops it immediately.
 //
 // With --handover-socket it takes over the listening sockets of the balancer that runs there, which
-// then stops; see docs/reference/balancer-restarts.md.
+// then stops. If STATE_DIRECTORY is set, drains and learnt sessions also outlast other restarts. See
+// docs/reference/balancer-restarts.md.
 //
 // The lines of --port-file are like the fields of the log line "listening": listen, tls-listen, admin
 // and gossip, without those that are not in use.

@@ -1,0 +1,132 @@
+package balancer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/balancer/internal/sticktable"
+	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/sleep"
+)
+
+// The state file carries drains and learnt sessions across a restart. It has a line with a stateHeader, and then the
+// backlog of a handover. Undrains are saved too, and all orders keep their stamps, so the later order wins when the
+// balancer meets its peers again. Sessions are in the file only from a stop until the next start, so a crash brings
+// back no outdated ones. A failure to read or write the file is only logged, because the balancer must serve.
+
+const (
+	stateVersion = 1
+	// saveInterval is how soon the orders of other balancers are saved, and how often a failed write is repeated.
+	saveInterval = time.Second
+)
+
+type stateHeader struct {
+	Version int `json:"version"`
+}
+
+// stateFile is what a balancer knows of its state file.
+type stateFile struct {
+	mu sync.Mutex // held during a write, so that older orders never replace newer ones
+	// Guarded by mu.
+	path      string                       // empty unless KeepDrains is running
+	saved     map[string]drainorders.Order // nil if the file's contents are unknown
+	isFailing bool
+}
+
+func (f *stateFile) setPath(path string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.path = path
+}
+
+func (f *stateFile) markOutdated() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.saved = nil
+}
+
+// LoadState takes over the drains and learnt sessions in a state file, if it exists.
+func (b *Balancer) LoadState(path string) {
+	if err := b.readStateFile(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		b.log.Warn("cannot read the state file; drains and learned sessions may be missing", zap.String("file", path), zap.Error(err))
+	}
+}
+
+func (b *Balancer) readStateFile(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	first, backlog, _ := bytes.Cut(text, []byte{'\n'})
+	var header stateHeader
+	if err = json.Unmarshal(first, &header); err != nil {
+		return err
+	}
+	if header.Version != stateVersion {
+		return fmt.Errorf("it has version %d, but this release reads version %d", header.Version, stateVersion)
+	}
+	isWhole := false
+	if err = b.ReadState(bytes.NewReader(backlog), func() { isWhole = true }); err == nil && !isWhole {
+		return errors.New("it is truncated")
+	}
+	return err
+}
+
+// KeepDrains writes the drains to a state file at once, and at each change until ctx ends. Meanwhile, [Balancer.Drain]
+// and [Balancer.Undrain] return only after that write.
+func (b *Balancer) KeepDrains(ctx context.Context, path string) {
+	b.stateFile.setPath(path)
+	defer b.stateFile.setPath("")
+	for b.saveChangedDrains(); sleep.For(ctx, saveInterval); {
+		b.saveChangedDrains()
+	}
+}
+
+func (b *Balancer) saveChangedDrains() {
+	f := &b.stateFile
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	orders := b.fleet.Orders()
+	if isCurrent := f.saved != nil && maps.Equal(f.saved, orders.Comets); isCurrent || f.path == "" {
+		return
+	}
+	err := writeStateFile(f.path, nil, orders)
+	if err == nil {
+		f.saved = orders.Comets
+	} else if !f.isFailing {
+		b.logUnsavedState(f.path, err)
+	}
+	f.isFailing = err != nil
+}
+
+// SaveState writes the drains and the learnt sessions to a state file. Call it when the balancer has stopped serving,
+// and [Balancer.KeepDrains] has returned.
+func (b *Balancer) SaveState(path string) {
+	if err := writeStateFile(path, b.stickTable.Sessions(), b.fleet.Orders()); err != nil {
+		b.logUnsavedState(path, err)
+	}
+}
+
+func (b *Balancer) logUnsavedState(path string, err error) {
+	b.log.Warn("cannot write the state file; a restart may undo drains and undrains", zap.String("file", path), zap.Error(err))
+}
+
+func writeStateFile(path string, sessions []sticktable.Session, orders drainorders.Copy) error {
+	var text bytes.Buffer
+	out := json.NewEncoder(&text)
+	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, sessions, orders)); err != nil {
+		return err
+	}
+	return filewatch.Replace(path, text.Bytes())
+}

@@ -1,0 +1,186 @@
+package balancer
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// keepDrains runs KeepDrains until the test ends, and returns after the first write.
+func keepDrains(t *testing.T, b *Balancer, path string) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { b.KeepDrains(ctx, path) })
+	t.Cleanup(func() { cancel(); running.Wait() })
+	synctest.Wait()
+}
+
+// restartedFrom returns a balancer that has loaded a state file.
+func restartedFrom(t *testing.T, path string) *Balancer {
+	b := newIdleBalancer(t)
+	b.LoadState(path)
+	return b
+}
+
+func observeWarnings(b *Balancer) *observer.ObservedLogs {
+	core, logs := observer.New(zap.WarnLevel)
+	b.log = zap.New(core)
+	return logs
+}
+
+// orderAtPeer has a balancer receive another balancer's order about the server "a".
+func orderAtPeer(t *testing.T, b *Balancer, kind drainorders.Kind, at drainorders.Stamp) {
+	t.Helper()
+	if err := b.fleet.MergeOrders(drainorders.Copy{Clock: at, Comets: map[string]drainorders.Order{"a": {Kind: kind, At: at}}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func mustHaveOrder(t *testing.T, when string, b *Balancer, want drainorders.Kind) {
+	t.Helper()
+	if got, exists := b.fleet.Orders().Comets["a"]; !exists || got.Kind != want {
+		t.Errorf("%s: got the order %+v, want one of the kind %d", when, got, want)
+	}
+}
+
+func TestDrainIsSavedBeforeItIsConfirmed(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "state")
+		b := runBalancer(t, quickConfig(), gossipOf(newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)))
+		keepDrains(t, b.Balancer, path)
+		if err := b.DrainKeepingClients("a", false); err != nil {
+			t.Fatal(err)
+		}
+		mustHaveOrder(t, "after a drain and a crash", restartedFrom(t, path), drainorders.Keep)
+		if err := b.Undrain("a"); err != nil {
+			t.Fatal(err)
+		}
+		mustHaveOrder(t, "after an undrain and a crash", restartedFrom(t, path), drainorders.Undrain)
+	})
+}
+
+func TestSavedOrderYieldsOnlyToALaterOne(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path, b := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t)
+		keepDrains(t, b, path)
+		orderAtPeer(t, b, drainorders.Move, 2)
+		time.Sleep(2 * saveInterval)
+		next := restartedFrom(t, path)
+		orderAtPeer(t, next, drainorders.Undrain, 1)
+		mustHaveOrder(t, "after an earlier undrain", next, drainorders.Move)
+		orderAtPeer(t, next, drainorders.Undrain, 3)
+		mustHaveOrder(t, "after a later undrain", next, drainorders.Undrain)
+	})
+}
+
+func TestLearntSessionsOutlastAStopButNoLaterCrash(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path, b, tag := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t), sticky.NameTag("a")
+		b.stickTable.Learn("session", tag)
+		b.SaveState(path)
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("got %v and the error %v, want a file that only its owner can read", info, err)
+		}
+		next := restartedFrom(t, path)
+		if got, _ := next.stickTable.Find("session"); got != tag {
+			t.Errorf("after a stop, the session is at %q, want %q", got, tag)
+		}
+		keepDrains(t, next, path)
+		if got := restartedFrom(t, path).stickTable.Len(); got != 0 {
+			t.Errorf("got %d sessions after a crash, want none", got)
+		}
+	})
+}
+
+// A predecessor that is stopped during a handover saves its state while its successor is already serving.
+func TestStateFileIsWrittenAgainWhenThePredecessorHasEnded(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path, next := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t)
+		orderAtPeer(t, next, drainorders.Move, 1)
+		keepDrains(t, next, path)
+		newIdleBalancer(t).SaveState(path)
+		if err := next.ReadState(strings.NewReader(""), func() {}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * saveInterval)
+		mustHaveOrder(t, "after a crash", restartedFrom(t, path), drainorders.Move)
+	})
+}
+
+func TestFailedWriteOfTheStateIsLoggedOnceAndRepeated(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path, b := filepath.Join(t.TempDir(), "missing", "state"), newIdleBalancer(t)
+		logs := observeWarnings(b)
+		orderAtPeer(t, b, drainorders.Move, 1)
+		keepDrains(t, b, path)
+		time.Sleep(5 * saveInterval)
+		if got := texts(logs); strings.Count(got, "cannot write the state file") != 1 {
+			t.Errorf("got the log %q, want one warning", got)
+		}
+		if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * saveInterval)
+		mustHaveOrder(t, "after the repair", restartedFrom(t, path), drainorders.Move)
+	})
+}
+
+func TestUnreadableStateFileIsReported(t *testing.T) {
+	t.Parallel()
+	const orders = `{"orders":{"clock":2,"comets":{"a":{"kind":2,"at":2}}}}` + "\n"
+	for text, want := range map[string]string{
+		"":                                   "unexpected end",
+		"\x00\x00":                           "invalid character",
+		orders:                               "version 0",
+		`{"version":2}` + "\n" + orders:      "version 2",
+		`{"version":1}` + "\n":               "truncated",
+		`{"version":1}` + "\n" + orders[:20]: "unexpected end",
+	} {
+		path, b := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t)
+		logs := observeWarnings(b)
+		b.LoadState(path) // A missing file is no error.
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		b.LoadState(path)
+		if got, drains := texts(logs), b.AbsentDrains(); logs.Len() != 1 || !strings.Contains(got, want) || len(drains) > 0 {
+			t.Errorf("%q: got the log %q and the drains %q, want one warning with %q and no drain", text, got, drains, want)
+		}
+	}
+}
+
+func TestStateFileOfVersion1Opens(t *testing.T) {
+	t.Parallel()
+	b := restartedFrom(t, "testdata/state-1.jsonl")
+	got := map[string]drainorders.Kind{}
+	for name, order := range b.fleet.Orders().Comets {
+		got[name] = order.Kind
+	}
+	want := map[string]drainorders.Kind{
+		"http://127.0.0.1:18081": drainorders.Move, "http://127.0.0.1:18082": drainorders.Keep, "http://127.0.0.1:18083": drainorders.Undrain,
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got the orders %v, want %v", got, want)
+	}
+	if got, _ := b.stickTable.Find("session1"); got != sticky.NameTag("http://127.0.0.1:18083") {
+		t.Errorf("got the session at %q, want it at the third server", got)
+	}
+}
