@@ -143,6 +143,9 @@ func serve(t *testing.T, args ...string) *served {
 	if slices.Contains(args, "--gossip") || slices.Contains(args, "--oort") {
 		environment = oortSecret
 	}
+	if slices.Contains(args, "--backend-url") {
+		environment = slices.Concat(environment, []string{"HALLEY_BACKEND_SECRET=whsec_" + strings.Repeat("A", 32)})
+	}
 	m := &served{command: start(t, environment, nil, append([]string{"serve"}, args...)...)}
 	m.says(m.stderr, `"msg":"listening"`)
 	for line := range strings.Lines(m.stderr.String()) {

@@ -34,3 +34,35 @@ func TestClientsPortAgreesOnReadiness(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheAdminListenerWaitsForKeysThatAllClientsNeed(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		flags []string
+		want  int
+	}{
+		"only tokens": {nil, 503},
+		"visitors":    {[]string{"--anonymous"}, 200},
+		"cookies":     {[]string{"--backend-cookie", "sid", "--backend-url", "http://127.0.0.1:1/halley"}, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				server := lone(t, append(test.flags, "--admin", "127.0.0.1:0", "--rules-file", testenv.OpenRules(t),
+					"--jwt-jwks-file", "http://"+testenv.Addr(t)+"/keys", "--jwt-audience", "chat")...)
+				time.Sleep(time.Minute)
+				if got, body := server.get("/readyz"); got != test.want {
+					t.Errorf("got %d %s from the admin listener, want %d", got, body, test.want)
+				}
+				response, err := newHTTPClient(t).Get(server.URL + "/readyz")
+				if err != nil {
+					t.Fatal(err)
+				}
+				response.Body.Close()
+				if response.StatusCode != 200 {
+					t.Errorf("got %d from the clients' port, want 200", response.StatusCode)
+				}
+			})
+		})
+	}
+}
