@@ -3,8 +3,6 @@
 package deploy
 
 import (
-	"encoding/base64"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -37,13 +35,13 @@ func valuesOfTheGuide(t *testing.T) (all []string) {
 
 func TestWhichPartsAreRendered(t *testing.T) {
 	t.Parallel()
-	const alone = "Deployment/halley-balancer PodDisruptionBudget/halley-balancer Secret/halley Service/halley Service/halley-gossip"
+	const alone = "Deployment/halley-balancer PodDisruptionBudget/halley-balancer Service/halley Service/halley-gossip"
 	documented := valuesOfTheGuide(t)
 	for values, want := range map[string]string{
 		documented[0]: alone,
 		"comet: {replicas: 0, settings: {durable-channels: /a}}\nstore: {replicas: 3}": alone,
 		documented[1]: "Deployment/halley-balancer Deployment/halley-comet PodDisruptionBudget/halley-balancer PodDisruptionBudget/halley-comet " +
-			"PodDisruptionBudget/halley-store Secret/halley Service/halley Service/halley-gossip Service/halley-store " +
+			"PodDisruptionBudget/halley-store Service/halley Service/halley-gossip Service/halley-store " +
 			"Service/halley-store-0 Service/halley-store-1 Service/halley-store-2 StatefulSet/halley-store",
 	} {
 		var got []string
@@ -83,7 +81,6 @@ func TestNotesWarnOfServersThatCannotWork(t *testing.T) {
 		"":                              "",
 		listed + "comet: {replicas: 0}": "",
 		listed + "comet: {settings: {oort: ['http://cometd:8080/cometd'], rules-file: /rules.yaml}}": "",
-		listed:                 "clients will miss some",
 		"comet: {replicas: 0}": "no client can connect",
 
 		"balancer: {settings: {comets-file: /etc/comets}}\ncomet: {replicas: 0}": "",
@@ -92,6 +89,28 @@ func TestNotesWarnOfServersThatCannotWork(t *testing.T) {
 		must(t, err)
 		if _, notes, _ := strings.Cut(out, "NOTES:"); !strings.Contains(notes, want) || strings.Contains(notes, "WARNING") != (want != "") {
 			t.Errorf("%q: got the notes %s, want %q", values, notes, want)
+		}
+	}
+}
+
+func TestChartRefusesServersBesideUnlinkedComets(t *testing.T) {
+	t.Parallel()
+	const listed = "balancer: {settings: {comets: ['dns://cometd:8080']}}\n"
+	for values, isRefused := range map[string]bool{
+		listed:                             true,
+		listed + "comet: {replicas: null}": true,
+
+		"balancer: {settings: {comets-file: /etc/comets}}":                            true,
+		"balancer: {settings: {comets: 'http://page backup,http://backup weight=2'}}": true,
+		"balancer: {container: {env: [{name: HALLEY_COMETS, value: 'http://a'}]}}":    true,
+
+		"balancer: {settings: {comets: ['http://page backup name=p', 'http://app weight=0']}}": false,
+		"balancer: {settings: {comets: []}}":                                                   false,
+		listed + "comet: {settings: {config: /comet.yaml}}":                                    false,
+	} {
+		_, err := helm(t, values, "template", "halley", "--set", "image=halley:test")
+		if (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "set comet.replicas to 0")) {
+			t.Errorf("%q: got %v, want a refusal: %v", values, err, isRefused)
 		}
 	}
 }
@@ -172,7 +191,7 @@ func TestBackendURLBringsItsSecret(t *testing.T) {
 	t.Parallel()
 	const name, url = "HALLEY_BACKEND_SECRET", "http://backend:8000/halley"
 	all := parse(t, render(t, "comet: {settings: {backend-url: '"+url+"'}}"))
-	must(t, (&backend.Config{URL: url, Secret: keysOf(t, all)[name]}).Validate(new(comet.DefaultConfig())))
+	must(t, (&backend.Config{URL: url, Secret: generatedKeys(t)[name]}).Validate(new(comet.DefaultConfig())))
 	for _, w := range all.workloads() {
 		if got := strings.Contains(w.Raw, name); got != (nameOf(w) == "halley-comet") {
 			t.Errorf("%s has the secret: %v", nameOf(w), got)
@@ -188,6 +207,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 	for values, want := range map[string]string{
 		"":                                "set image",
 		"image: x\ncomets: {replicas: 1}": "comets",
+		"image: x\nexistingSecret: ''":    "existingSecret is required",
 		"image: x\nstore: {replicas: 2}":  "replicas",
 		"image: x\nstore: {replicas: 1}":  "nothing to keep",
 		"image: x\ncomet: {settings: {durable-channels: /a}}": "needs a store",
@@ -202,31 +222,6 @@ func TestChartRefusesMistakes(t *testing.T) {
 		if _, err := helm(t, values, "template", "halley"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", values, err, want)
 		}
-	}
-}
-
-// keysOf returns the variables in the chart's Secret.
-func keysOf(t *testing.T, all objects) map[string]string {
-	t.Helper()
-	keys := map[string]string{}
-	for name, encoded := range all.of("Secret").named(t, "halley").Get("data").Map() {
-		value, err := base64.StdEncoding.DecodeString(encoded.Str)
-		must(t, err)
-		keys[name] = string(value)
-	}
-	return keys
-}
-
-func TestKeysAreRandomAndInNoRevision(t *testing.T) {
-	t.Parallel()
-	installed := parse(t, render(t, ""))
-	first := keysOf(t, installed)
-	all := slices.Concat(slices.Collect(maps.Values(first)), slices.Collect(maps.Values(keysOf(t, parse(t, render(t, ""))))))
-	if slices.Sort(all); len(slices.Compact(all)) != 12 {
-		t.Error("two installations do not have twelve different keys")
-	}
-	if len(parse(t, render(t, "", "--no-hooks")).of("Secret")) > 0 {
-		t.Error("the Secret is in the manifest, where an upgrade can delete it and a rollback resets it")
 	}
 }
 

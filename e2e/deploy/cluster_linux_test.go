@@ -43,7 +43,7 @@ type pod struct {
 // installChart returns when all pods are ready.
 func installChart(t *testing.T, values string) *cluster {
 	all := parse(t, render(t, values))
-	c := &cluster{network: newNetwork(t), all: all, keys: keysOf(t, all), root: t.TempDir(), volumes: t.TempDir()}
+	c := &cluster{network: newNetwork(t), all: all, keys: generatedKeys(t), root: t.TempDir(), volumes: t.TempDir()}
 	for _, dir := range []string{"etc", "usr", "lib", "lib64", "proc", "data"} {
 		must(t, os.Mkdir(filepath.Join(c.root, dir), 0o755))
 	}

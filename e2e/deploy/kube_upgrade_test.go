@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -18,6 +19,7 @@ func TestChartInKubernetes(t *testing.T) {
 	for name, scenario := range map[string]func(*release){
 		"admission":  podsAreAdmitted,
 		"keys":       keysOutliveRevisions,
+		"own secret": ownSecretIsUsed,
 		"scale":      upgradesKeepTheScale,
 		"autoscaler": autoscalerTakesOver,
 		"volumes":    volumesGrow,
@@ -46,6 +48,13 @@ func podsAreAdmitted(r *release) {
 	r.kubectl("rollout", "restart", "deploy,statefulset", "-l", "app.kubernetes.io/instance=halley")
 	r.upgrade(chart, customized, "--set", "podAnnotations.mesh=other")
 	r.rollBack(1)
+}
+
+func ownSecretIsUsed(r *release) {
+	r.must(r.runAt("sh", "-c", strings.Replace(secretRecipe(r.T), "kubectl", "kubectl --namespace "+r.namespace, 1)))
+	keys := r.keys()
+	r.apply(render(r.T, "existingSecret: halley", "--namespace", r.namespace))
+	r.wantKeys(keys)
 }
 
 func keysOutliveRevisions(r *release) {

@@ -175,7 +175,7 @@ spec:
 func frontOtherServers(r *release) {
 	r.apply(fmt.Sprintf(otherServers, fromTheGuide(r.T, "terminationGracePeriodSeconds: "), fromTheGuide(r.T, "lifecycle: ")))
 	r.kubectl("rollout", "status", "deploy/cometd")
-	r.wantText(r.install(chart, "comet: {replicas: 3}\nbalancer: {settings: {comets: ['dns://cometd:8080']}}"), "clients will miss some")
+	r.install(chart, "comet: {replicas: 3}")
 	keys := r.keys()
 	if notes := r.install(chart, valuesOfTheGuide(r.T)[0]); strings.Contains(notes, "WARNING") {
 		r.Errorf("the notes warn:\n%s", notes)

@@ -56,12 +56,13 @@ comet:
 store: {replicas: 3, size: 9Gi, storageClass: fast, podLabels: {backup: "1"}, podAnnotations: {mesh: "off"}}`
 )
 
-// helm runs a command on the chart. Helm gets no cluster unless flags name one.
+// helm runs a command on the chart. Helm gets no cluster unless flags name one, so existingSecret has a default here.
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
 	testenv.Need(t, "helm")
 	dir := t.TempDir()
-	cmd := exec.Command("helm", append(args, chart, "--values", write(t, dir, "values.yaml", values))...)
+	files := write(t, dir, "defaults.yaml", "existingSecret: halley") + "," + write(t, dir, "values.yaml", values)
+	cmd := exec.Command("helm", append(args, chart, "--values", files)...)
 	cmd.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH")}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

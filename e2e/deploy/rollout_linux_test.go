@@ -24,7 +24,7 @@ func TestRollingRestartsChangeTheKeys(t *testing.T) {
 	c := installChart(t, redundant)
 	c.awaitCloud()
 	finish := c.startChaos()
-	old, fresh := maps.Clone(c.keys), keysOf(t, parse(t, render(t, "")))
+	old, fresh := maps.Clone(c.keys), generatedKeys(t)
 	for _, list := range []func(old, fresh string) string{
 		func(old, fresh string) string { return old + "," + fresh },
 		func(old, fresh string) string { return fresh + "," + old },

@@ -35,7 +35,7 @@ func TestRelease(t *testing.T) {
 	t.Run("archives", checkArchives)
 	t.Run("notices", checkNotices)
 	t.Run("chart", func(t *testing.T) {
-		newShell(t).run(`helm template halley "$DIST/halley-$VERSION.tgz" --set image=halley:1 | grep halley-balancer`)
+		newShell(t).run(`helm template halley "$DIST/halley-$VERSION.tgz" --set image=halley:1,existingSecret=halley | grep halley-balancer`)
 	})
 	t.Run("npm", func(t *testing.T) {
 		sh := newShell(t)

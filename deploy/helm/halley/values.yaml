@@ -4,8 +4,8 @@ imagePullSecrets: []
 
 # A Secret of your own, with HALLEY_CLUSTER_KEY, HALLEY_OORT_SECRET, HALLEY_ADMIN_TOKEN, HALLEY_METRICS_TOKEN, for the
 # API HALLEY_API_TOKEN, and for comet.settings.backend-url HALLEY_BACKEND_SECRET. Without it the chart generates them
-# once. Tools that render with `helm template`, such as Argo CD, cannot read the generated keys back and would change
-# them each time: they need this. It may name the generated Secret.
+# once. It is required with `helm template`, and so with Argo CD and Kustomize: docs/reference/kubernetes.md has a command
+# that creates the Secret. It may also name the generated Secret.
 existingSecret: ""
 
 # Whether backends may use the HTTP API, with HALLEY_API_TOKEN from the Secret.

@@ -4,6 +4,10 @@ Secret if there is none, and Helm never touches it again. Only one that is in th
 */}}
 {{- $live := lookup "v1" "Secret" .Release.Namespace (include "halley.name" .) }}
 {{- if or (include "halley.secretInManifest" .) (not (or $live .Values.existingSecret)) }}
+{{- /* A lookup of all Secrets returns a list, even an empty one, only if Helm can see the cluster. */}}
+{{- if not (or $live (lookup "v1" "Secret" .Release.Namespace "")) }}
+{{- fail "existingSecret is required where Helm cannot see the cluster, as with Argo CD, Kustomize or helm template, because each run would replace the keys and split the cluster; name the Secret that you already have, or create one (docs/reference/kubernetes.md#keys)" }}
+{{- end }}
 {{- $old := $live.data | default dict }}
 apiVersion: v1
 kind: Secret
