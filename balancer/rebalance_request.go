@@ -72,8 +72,7 @@ func (b *Balancer) pinBrowser(rq *request, next *fleet.Comet) {
 	if browser == "" {
 		return
 	}
-	rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(next.NameTag, browser)))
-	if affinity := b.fleet.MissingAffinity(&rq.RoutingKeys); affinity != "" {
-		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.affinityCookie.SetCookie(affinity))
-	}
+	h := &rq.ctx.Response.Header
+	addSetCookies(h, rq.setCookieValues(&rq.conf.Cookie, sticky.Repin(next.NameTag, browser)))
+	addSetCookies(h, rq.setCookieValues(&rq.conf.affinityCookie, b.fleet.MissingAffinity(&rq.RoutingKeys)))
 }

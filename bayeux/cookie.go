@@ -34,6 +34,7 @@ type Cookie struct {
 	HTTPOnly bool
 
 	// SameSite is the SameSite attribute: Lax, Strict or None, or empty to omit it. None needs Secure.
+	// If it is empty, a page on another site gets the cookie over HTTPS as None, Secure and Partitioned.
 	// Default empty.
 	SameSite string
 

@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/internal/web/cookies"
+	"github.com/halleycomet/halley/internal/web/origins"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -84,9 +85,22 @@ func browserOf(cookie string) string {
 // setCookie sets a new cookie, unless the request carries one already: like CometD, a
 // comet adopts any value.
 func (s *Server) setCookie(ctx *fasthttp.RequestCtx, sent, newCookie string) {
-	if sent == "" {
-		ctx.Response.Header.Add(fasthttp.HeaderSetCookie, s.cfg.Cookie.SetCookie(newCookie))
+	if sent != "" {
+		return
 	}
+	cookie := &s.cfg.Cookie
+	if origins.NeedsCrossSiteCookie(cookie, &ctx.Request.Header, isOverTLS(ctx)) {
+		cookie = origins.CrossSiteCookie(*cookie)
+	}
+	ctx.Response.Header.Add(fasthttp.HeaderSetCookie, cookie.SetCookie(newCookie))
+}
+
+// isOverTLS reports whether the request has reached the comet over TLS, also if it was copied from net/http.
+func isOverTLS(ctx *fasthttp.RequestCtx) bool {
+	if c := httpConnOf(ctx); c != nil {
+		return c.request.TLS != nil
+	}
+	return ctx.IsTLS()
 }
 
 // owner is the browser or WebSocket that sent a session's handshake. It is recorded only if the

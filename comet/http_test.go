@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"strings"
@@ -205,6 +206,26 @@ func TestCORS(t *testing.T) {
 		r = f.request("OPTIONS", "/cometd", "", "Origin: https://a.example", "Access-Control-Request-Headers: baggage,x-csrf")
 		if got := string(r.header.Peek("Access-Control-Allow-Headers")); !strings.HasSuffix(got, ", baggage, x-csrf") {
 			t.Errorf("allow-headers %q", got)
+		}
+	})
+}
+
+func TestCookieForAPageOnAnotherSite(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		for url, want := range map[string]string{
+			"https://a.example/cometd": "Path=/; HttpOnly; Secure; SameSite=None; Partitioned",
+			"http://a.example/cometd":  "Path=/; HttpOnly",
+		} {
+			request := httptest.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(handshakeBody))
+			request.Header.Set("Content-Type", "application/json")
+			request.Header.Set("Sec-Fetch-Site", "cross-site")
+			response := httptest.NewRecorder()
+			f.ServeHTTP(response, request)
+			if _, got, _ := strings.Cut(response.Header().Get("Set-Cookie"), "; "); got != want {
+				t.Errorf("%s: got the attributes %q, want %q", url, got, want)
+			}
 		}
 	})
 }

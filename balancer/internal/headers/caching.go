@@ -26,11 +26,6 @@ func PostsFromOwnPage(h *fasthttp.RequestHeader) bool {
 	return found && h.IsPost() && bytes.EqualFold(host, h.Host())
 }
 
-// IsCrossSite reports whether another site has caused the request, so that the browser may have withheld its cookies.
-func IsCrossSite(h *fasthttp.RequestHeader) bool {
-	return string(h.Peek("Sec-Fetch-Site")) == "cross-site"
-}
-
 // IsFromEmbeddedPage reports whether the browser treats the request's cookies as a third party's, as in another site's iframe.
 // Sec-Fetch-Site does not show that, because it compares the URL with the frame, and not with the top-level page.
 func IsFromEmbeddedPage(h *fasthttp.RequestHeader) bool {

@@ -110,7 +110,8 @@ func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
 		"until they are closed.")
 	s.Bool(&c.Secure, "browser-cookie-secure", "Send the cookie over TLS only (Secure).")
 	s.Bool(&c.HTTPOnly, "browser-cookie-http-only", "Hide the cookie from scripts (HttpOnly).")
-	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None", "SameSite attribute of the cookie. By default the attribute is omitted.")
+	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None",
+		"SameSite attribute of the cookie. By default it is omitted, but a page on another site gets the cookie over HTTPS as None, Secure and Partitioned.")
 	s.Bool(&c.Partitioned, "browser-cookie-partitioned", "Keep a separate cookie for each site that embeds the page (Partitioned).")
 }
 

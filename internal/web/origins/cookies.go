@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/bayeux"
 )
 
 // AllowsCookies reports whether a request's cookies are safe from cross-site forgery. That needs an Origin, which a page can
@@ -19,9 +21,33 @@ func (p Policy) AllowsCookies(h *fasthttp.RequestHeader, secure bool) bool {
 	}
 	// The same host is not yet the same origin: whoever is on a user's network can forge the site's http pages, and a
 	// proxy may have replaced the Host.
-	if proto := h.Peek("X-Forwarded-Proto"); len(proto) > 0 {
-		secure = strings.HasPrefix(string(proto), "https") || strings.HasPrefix(string(proto), "wss")
-	}
 	site := string(h.Peek("Sec-Fetch-Site"))
-	return (site == "" || site == "same-origin") && (!secure || strings.HasPrefix(origin, "https://"))
+	return (site == "" || site == "same-origin") && (!usesHTTPS(h, secure) || strings.HasPrefix(origin, "https://"))
+}
+
+// usesHTTPS reports whether the client uses HTTPS. It believes any proxy, because the result affects only that client's own cookies.
+func usesHTTPS(h *fasthttp.RequestHeader, overTLS bool) bool {
+	if proto := h.Peek("X-Forwarded-Proto"); len(proto) > 0 {
+		return strings.HasPrefix(string(proto), "https") || strings.HasPrefix(string(proto), "wss")
+	}
+	return overTLS
+}
+
+// IsCrossSite reports whether another site has caused the request, so that the browser may have withheld its cookies.
+func IsCrossSite(h *fasthttp.RequestHeader) bool {
+	return string(h.Peek("Sec-Fetch-Site")) == "cross-site"
+}
+
+// NeedsCrossSiteCookie reports whether the response must set c in the form of [CrossSiteCookie], because the browser would
+// drop it otherwise. An operator's own SameSite always applies, and an operator's Secure says that clients use HTTPS.
+// A navigation gets the configured form, which is the only one that the loaded page's own requests can replace.
+func NeedsCrossSiteCookie(c *bayeux.Cookie, h *fasthttp.RequestHeader, overTLS bool) bool {
+	isFromForeignPage := IsCrossSite(h) && string(h.Peek("Sec-Fetch-Mode")) != "navigate"
+	return isFromForeignPage && c.SameSite == "" && (c.Secure || usesHTTPS(h, overTLS))
+}
+
+// CrossSiteCookie returns c with the attributes that browsers demand of a cookie for a page on another site.
+func CrossSiteCookie(c bayeux.Cookie) *bayeux.Cookie {
+	c.SameSite, c.Secure, c.Partitioned = "None", true, true
+	return &c
 }

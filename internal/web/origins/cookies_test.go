@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/bayeux"
 )
 
 func TestAllowsCookies(t *testing.T) {
@@ -37,6 +39,34 @@ func TestAllowsCookies(t *testing.T) {
 		}
 		if err != nil || p.AllowsCookies(&h, c.secure) != c.want {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestNeedsCrossSiteCookie(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		cookie            bayeux.Cookie
+		site, mode, proto string
+		overTLS, want     bool
+	}{
+		{site: "cross-site", mode: "cors", overTLS: true, want: true},
+		{site: "cross-site", mode: "cors", proto: "https", want: true},
+		{site: "cross-site", mode: "websocket", proto: "wss", want: true},
+		{site: "cross-site", mode: "cors", cookie: bayeux.Cookie{Secure: true}, want: true},
+		{site: "cross-site", mode: "cors"},
+		{site: "cross-site", mode: "cors", proto: "http", overTLS: true},
+		{site: "cross-site", mode: "cors", cookie: bayeux.Cookie{SameSite: "Lax"}, overTLS: true},
+		{site: "cross-site", mode: "navigate", overTLS: true},
+		{site: "same-site", mode: "cors", overTLS: true},
+		{overTLS: true},
+	} {
+		var h fasthttp.RequestHeader
+		h.Set("Sec-Fetch-Site", c.site)
+		h.Set("Sec-Fetch-Mode", c.mode)
+		h.Set("X-Forwarded-Proto", c.proto)
+		if got := NeedsCrossSiteCookie(&c.cookie, &h, c.overTLS); got != c.want {
+			t.Errorf("got %v for %+v", got, c)
 		}
 	}
 }

@@ -25,5 +25,7 @@
 // A preflight allows the headers that Bayeux clients send, plus those in a configured list (see
 // CheckHeaders), since tracing tools add their own headers to all of a page's requests.
 //
+// A page on another site needs cookies with particular attributes; see [NeedsCrossSiteCookie].
+//
 // A Policy is an immutable value: any goroutine may use it, without locks.
 package origins
