@@ -56,7 +56,7 @@ func TestConnectionOfARareOrRefusedUploadIsNotReused(t *testing.T) {
 	for _, tc := range []struct {
 		isCommon     bool
 		status, idle int
-	}{{false, 200, 0}, {true, 403, 0}, {true, 303, 1}} {
+	}{{false, 200, 0}, {true, 403, 0}, {true, 303, 0}, {true, 200, 1}} {
 		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 			io.Copy(io.Discard, r.Body)
 			w.WriteHeader(tc.status)

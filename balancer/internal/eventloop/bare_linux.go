@@ -201,6 +201,14 @@ func (c *BareConn) SyscallConn() (syscall.RawConn, error) {
 	return file.SyscallConn()
 }
 
+// Control calls f with the descriptor. Unlike SyscallConn, it does not give the socket to Go's poller.
+func (c *BareConn) Control(f func(fd uintptr)) error {
+	return c.control(func(fd int) error {
+		f(uintptr(fd))
+		return nil
+	})
+}
+
 // control calls f with the descriptor, under the lock.
 func (c *BareConn) control(f func(fd int) error) error {
 	c.mu.Lock()

@@ -25,7 +25,7 @@ func (c *Conn) acked() (n uint64, known bool) {
 	case c.atOpen == 0:
 		return 0, false
 	case c.blocking != nil:
-		return Acked(c.socket)
+		return Acked(c.kernelSocket())
 	}
 	return ackedInLoop(&c.Sock)
 }

@@ -80,8 +80,8 @@ func TestRefusedUploadSparesScarcePorts(t *testing.T) {
 			for i, want := range []error{io.EOF, unix.ECONNRESET} {
 				w, other := p.Take(true)
 				inNewLoop(t, w, func(c *Conn) {
-					c.upload = commonUpload
-					c.noteUploadStatus(http.StatusServiceUnavailable)
+					c.hasBody = true
+					c.NoteStatus(http.StatusServiceUnavailable)
 					end(c)
 				})
 				if _, err := other.Read(make([]byte, 1)); !errors.Is(err, want) {

@@ -1,14 +1,6 @@
 package tcpinfo
 
-import (
-	"net"
-	"syscall"
-)
-
-// Socket gives access to a descriptor, as [syscall.RawConn] does.
-type Socket interface {
-	Control(f func(fd uintptr)) error
-}
+import "net"
 
 // Unacknowledged returns how many written bytes the peer has not acknowledged, even after a reset. A FIN counts as one.
 // The result is 0 if the socket is closed, or if the system does not tell.
@@ -18,14 +10,4 @@ func Unacknowledged(s Socket) (n int) {
 }
 
 // UnacknowledgedOn is [Unacknowledged] for a connection, with or without TLS.
-func UnacknowledgedOn(conn net.Conn) int {
-	switch c := conn.(type) {
-	case interface{ NetConn() net.Conn }:
-		return UnacknowledgedOn(c.NetConn())
-	case syscall.Conn:
-		if raw, err := c.SyscallConn(); err == nil {
-			return Unacknowledged(raw)
-		}
-	}
-	return 0
-}
+func UnacknowledgedOn(conn net.Conn) int { return Unacknowledged(SocketOf(conn)) }
