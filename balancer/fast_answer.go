@@ -84,8 +84,7 @@ func (c *fastConn) write(p []byte) bool {
 	n, err := c.sock.Write(p)
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
-		c.answer = cloneExact(p[n:])
-		c.loop.answers.SlowClients++
+		c.keepAnswer(p[n:])
 		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
 	case err != nil:
 		c.close()
@@ -93,10 +92,22 @@ func (c *fastConn) write(p []byte) bool {
 	return err == nil
 }
 
+// keepAnswer copies what the client has yet to take.
+func (c *fastConn) keepAnswer(rest []byte) {
+	if c.answerBuffer = c.loop.answers.Borrow(len(rest)); c.answerBuffer != nil {
+		*c.answerBuffer = append((*c.answerBuffer)[:0], rest...)
+		c.answer = *c.answerBuffer
+	} else {
+		c.answer = cloneExact(rest)
+	}
+	c.loop.answers.SlowClients++
+}
+
 // dropAnswer lets go of what the client had yet to take.
 func (c *fastConn) dropAnswer() {
 	if c.answer != nil {
-		c.answer = nil
+		c.loop.answers.GiveBack(c.answerBuffer)
+		c.answer, c.answerBuffer = nil, nil
 		c.loop.answers.SlowClients--
 	}
 }

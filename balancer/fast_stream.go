@@ -21,6 +21,7 @@ func (c *fastConn) AcceptsStream(a upstream.Answer, head []byte) bool {
 func (c *fastConn) OnStream(a upstream.Answer, head []byte, first upstream.Part) {
 	c.app.counted.add(1) // until endStream
 	c.app.stream = new(c.beginAnswer(a))
+	c.app.unsent.client = &c.sock
 	if c.writePart(first.WithHead(c.editAnswer(a, head), &c.loop.out)) {
 		c.relayRest()
 	}
@@ -49,6 +50,7 @@ func (c *fastConn) relayRest() {
 // writePart is write for a part of a stream.
 func (c *fastConn) writePart(part upstream.Part) bool {
 	c.app.stream.bytesOut += int64(part.Content)
+	c.app.unsent.noteLength(c.app.stream.bytesOut)
 	if part.Content > 0 {
 		c.comet.Current().NoteResponse()
 	}
@@ -66,6 +68,7 @@ func (c *fastConn) writePart(part upstream.Part) bool {
 func (c *fastConn) endStream() {
 	r := c.app.stream
 	c.app.stream = nil
+	c.app.unsent.lift()
 	if w := c.cometConn; w != nil {
 		c.cometConn, w.Client = nil, nil
 		r.truncated = true

@@ -47,7 +47,8 @@ func (p Part) WithHead(head []byte, room *[]byte) Part {
 
 // stream is how far an event loop has come in a body.
 type stream struct {
-	left      int // This is headers.Chunked, or how much is to come.
+	left      int   // This is headers.Chunked, or how much is to come.
+	length    int64 // This much content has come.
 	decoder   chunkDecoder
 	isAwaited bool // The server's time is running.
 }
@@ -89,6 +90,8 @@ func (c *Conn) ReadPart() (Part, error) {
 func (c *Conn) takePart(data []byte, mayHaveMore bool) Part {
 	p := c.loopPool
 	part, used := c.stream.next(data, &p.Scratch.Chunks)
+	c.stream.length += int64(part.Content)
+	c.LimitReceiveBuffer(c.stream.length)
 	if part.IsLast {
 		hasStrayBytes := used < len(data) || (mayHaveMore && !c.Sock.Quiet())
 		c.spoiled = c.spoiled || hasStrayBytes
