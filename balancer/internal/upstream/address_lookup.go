@@ -20,8 +20,6 @@ import (
 const (
 	// lookupPatience is how long dials wait for a lookup if they could do without it.
 	lookupPatience = 100 * time.Millisecond
-	// lookupTimeout leaves the system's resolver time to give up on two name servers and ask a third.
-	lookupTimeout = 15 * time.Second
 )
 
 // lookup is one DNS lookup, which all dials of a name share while it runs.
@@ -124,7 +122,7 @@ func (c *Connector) lookUp(ctx context.Context, a *address, ask func(context.Con
 	if c.lookupIPAddr != nil {
 		ask = c.lookupIPAddr
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, strictdns.LookupTimeout)
 	defer cancel()
 	ips, err := ask(ctx, a.name)
 	if err != nil {

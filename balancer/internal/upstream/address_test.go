@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/net/strictdns"
 	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/memnet"
@@ -207,7 +208,7 @@ func TestNameWithoutKnownAddressNeedsItsLookup(t *testing.T) {
 		p.dns.set(silence)
 		p.mustFail(DialTimeout)
 		p.loopsMustDial("")
-		time.Sleep(lookupTimeout)
+		time.Sleep(strictdns.LookupTimeout)
 		p.dns.set(dnsReply{ips: []string{p.old}, delay: 5 * lookupPatience})
 		p.mustReach(p.request, p.old)
 	})

@@ -23,5 +23,5 @@
 // goroutines may inspect or interrupt. No other lock is taken under it.
 //
 // Each host name has at most one lookup at a time, in a goroutine that may outlast the dial that started it. The lookup ends
-// after lookupTimeout, or when the name's last Pool is closed. Connector.mu is taken before address.mu.
+// after strictdns.LookupTimeout, or when the name's last Pool is closed. Connector.mu is taken before address.mu.
 package upstream

@@ -8,9 +8,13 @@ import (
 	"time"
 )
 
-// lookupPatience is how long a dial waits for a lookup if the name's last addresses have worked. A query that is never
-// answered would otherwise take all of the dial's time.
-const lookupPatience = time.Second
+const (
+	// lookupPatience is how long a dial waits for a lookup if it knows the name's last addresses. A query that is never
+	// answered would otherwise take all of the dial's time.
+	lookupPatience = time.Second
+	// LookupTimeout leaves the system's resolver time to give up on two name servers and ask a third.
+	LookupTimeout = 15 * time.Second
+)
 
 // system serves all dials of the process, so that a name keeps its search domain when its user is replaced.
 var system Resolver
@@ -42,28 +46,40 @@ func (r *Resolver) dial(ctx context.Context, d *net.Dialer, network, address str
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	conn, err := DialAddresses(ctx, WithPort(ips, uint16(port)), func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	return DialAddresses(ctx, WithPort(ips, uint16(port)), func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 		return d.DialContext(ctx, network, to.String())
 	})
-	r.remember(question{"ip", host}, func(m *memory) { m.hasDialError = err != nil })
-	return conn, err
 }
 
-// addressesOf looks a name up, and returns its last addresses if a query fails.
+// addressesOf looks a name up, and returns its last addresses if a query fails or is slow. A slow lookup goes on, and its
+// result serves the dials that come later.
 func (r *Resolver) addressesOf(ctx context.Context, host string) ([]net.IPAddr, error) {
 	q := question{"ip", host}
-	known := r.recall(q)
-	if len(known.addresses) > 0 && !known.hasDialError {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lookupPatience)
+	known := r.recall(q).addresses
+	done := r.lookups.DoChan(host, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LookupTimeout)
 		defer cancel()
+		ips, err := r.LookupIPAddr(ctx, host)
+		if !HasFailedQuery(err) {
+			r.remember(q, func(m *memory) { m.addresses = ips })
+		}
+		return ips, err
+	})
+	var impatient <-chan time.Time
+	if len(known) > 0 {
+		impatient = time.After(lookupPatience)
 	}
-	ips, err := r.LookupIPAddr(ctx, host)
-	if len(known.addresses) > 0 && err != nil && (HasFailedQuery(err) || ctx.Err() != nil) {
-		return known.addresses, nil
+	select {
+	case result := <-done:
+		if len(known) > 0 && HasFailedQuery(result.Err) {
+			return known, nil
+		}
+		return result.Val.([]net.IPAddr), result.Err
+	case <-impatient:
+		return known, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	r.remember(q, func(m *memory) { m.addresses = ips })
-	return ips, err
 }
 
 // WithPort returns the results of a lookup as addresses to dial.

@@ -97,21 +97,38 @@ func TestFailedQueryKeepsTheLastAddresses(t *testing.T) {
 	})
 }
 
-func TestSlowLookupDelaysOnlyADialThatNeedsIt(t *testing.T) {
+func TestSlowLookupDelaysNoDialForLongAndServesTheNext(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		server, r := newSite(t, own)
-		dialed(t.Context(), r, "app")
-		r.remember(question{"ip", "app"}, func(m *memory) { m.hasDialError = false })
+		server, r := newSite(t)
 		server.Fail("AAAA", 2*lookupPatience)
-		for _, wantsPatience := range []bool{false, true} { // The first dial fails, so the second waits for the lookup.
+		server.SetZone(t, own)
+		began := time.Now()
+		r.Base.LookupIPAddr(t.Context(), "app.own.test.")
+		plain := time.Since(began)
+		for _, step := range []struct {
+			record, want string
+			within       time.Duration
+		}{{own, "192.0.2.1:80", plain}, {moved, "192.0.2.1:80", lookupPatience}, {moved, "192.0.2.2:80", lookupPatience}} {
+			server.SetZone(t, step.record)
 			began := time.Now()
-			got := dialed(t.Context(), r, "app")
-			if took := time.Since(began); got != "192.0.2.1:80" || (took > lookupPatience) != wantsPatience {
-				t.Errorf("dialled %s after %v, want the last address, and a full wait: %t", got, took, wantsPatience)
+			if got := dialed(t.Context(), r, "app"); got != step.want || time.Since(began) > step.within {
+				t.Errorf("dialled %s after %v, want %s within %v", got, time.Since(began), step.want, step.within)
 			}
+			time.Sleep(time.Minute)
 		}
-		time.Sleep(time.Minute) // The abandoned queries end.
+	})
+}
+
+func TestNameKeepsItsDomainWhileTheFileIsMissing(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		_, r := newSite(t, own, "app. 0 A 192.0.2.9")
+		dialed(t.Context(), r, "app")
+		os.Remove(r.configFile)
+		if got := dialed(t.Context(), r, "app"); got != "192.0.2.1:80" {
+			t.Errorf("dialled %s, want the address in the known domain", got)
+		}
 	})
 }
 

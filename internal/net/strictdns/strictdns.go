@@ -19,7 +19,8 @@
 // # Goroutines and locks
 //
 // The lookup of a name that may have a partial answer has a second goroutine, which is cancelled when the lookup returns.
-// So has the dial of a name with both kinds of address. Resolver.mu guards the remembered names.
+// So has the dial of a name with both kinds of address. The lookup of a dial may outlive it, by at most [LookupTimeout].
+// Resolver.mu guards the remembered names.
 package strictdns
 
 import (
@@ -29,6 +30,8 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+
+	"golang.org/x/sync/singleflight"
 )
 
 // maxNames is how many names a Resolver remembers at least. It needs a limit because the targets of SRV records come and go.
@@ -41,6 +44,8 @@ type Resolver struct {
 
 	configFile string // for tests; empty: the system's
 
+	lookups singleflight.Group // those of dials, by name
+
 	mu sync.Mutex
 	// Guarded by mu. When recent is full, it replaces older.
 	recent, older map[question]memory
@@ -51,12 +56,9 @@ type question struct{ kind, name string }
 
 // memory is what a Resolver remembers of a question.
 type memory struct {
-	fullName    string // the name with the earliest search domain in which it was found
-	wasComplete bool   // fullName has had an answer without a failed query
-
-	// These are for Dial.
-	addresses    []net.IPAddr
-	hasDialError bool // the last dial has failed, so the addresses may be outdated
+	fullName    string       // the name with the earliest search domain in which it was found
+	wasComplete bool         // fullName has had an answer without a failed query
+	addresses   []net.IPAddr // the last ones, for Dial
 }
 
 // askFunc makes one lookup of a name with the given resolver.
