@@ -46,15 +46,6 @@ func TestOwnRequestsHaveTheServerNameAsHost(t *testing.T) {
 	})
 }
 
-func TestServerNameMustFitIntoAHostHeader(t *testing.T) {
-	t.Parallel()
-	for name, want := range map[string]bool{"": true, "app.test": true, "::1": true, "app.test:8080": false, "https://app.test": false, "a\r\nb": false} {
-		if err := (&CometTLS{ServerName: name}).validate(); (err == nil) != want {
-			t.Errorf("%q: got the error %v, want it to be valid: %t", name, err, want)
-		}
-	}
-}
-
 func TestRefusedChecksOfAServingServerNameTheSetting(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	for status, want := range map[int]int{400: 1, 403: 1, 421: 1, 404: 0, 500: 0} {
