@@ -53,6 +53,9 @@ func TestPageOnAnotherSiteGetsCookiesThatItsBrowserKeeps(t *testing.T) {
 		b := startWithComets(t, cfg, a)
 		expectForms(t, b.post(handshakeBody, fromAnotherSite()...).header, "BAYEUX_BROWSER", crossSiteForm)
 
+		inIframe := []string{"Sec-Fetch-Site: same-origin", "Sec-Fetch-Storage-Access: none", "X-Forwarded-Proto: https"}
+		expectForms(t, b.post(handshakeBody, inIframe...).header, "BAYEUX_BROWSER", crossSiteForm)
+
 		login := b.get("/login", fromAnotherSite()...).header
 		expectForms(t, login, "BAYEUX_BROWSER", crossSiteForm)
 		expectForms(t, login, "HALLEY_SERVER", crossSiteForm)
@@ -80,5 +83,14 @@ func TestBothFormsOfTheCookieMoveTogether(t *testing.T) {
 		if tag, _, _ := sticky.SplitCookie(value); tag != b.comet(next).NameTag {
 			t.Errorf("got the cookie %q, want the tag %s", value, b.comet(next).NameTag)
 		}
+
+		const https, foreign = "X-Forwarded-Proto: https", "Origin: https://other.test"
+		bothCookies := cookie + ";" + strings.TrimPrefix(cookie, "Cookie:")
+		expectForms(t, b.post(handshakeBody, https, bothCookies).header, "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, b.post(handshakeBody, https, cookie, foreign).header, "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, b.post(handshakeBody, https, cookie, foreign, "Sec-Fetch-Site: same-site").header, "BAYEUX_BROWSER", plainForm)
+		expectForms(t, b.post(handshakeBody, https, cookie, "Origin: https://"+b.addr).header, "BAYEUX_BROWSER", plainForm)
+		expectForms(t, b.post(handshakeBody, https, foreign).header, "BAYEUX_BROWSER", plainForm)
+		expectForms(t, b.post(handshakeBody, bothCookies).header, "BAYEUX_BROWSER", plainForm)
 	})
 }

@@ -26,12 +26,6 @@ func PostsFromOwnPage(h *fasthttp.RequestHeader) bool {
 	return found && h.IsPost() && bytes.EqualFold(host, h.Host())
 }
 
-// IsFromEmbeddedPage reports whether the browser treats the request's cookies as a third party's, as in another site's iframe.
-// Sec-Fetch-Site does not show that, because it compares the URL with the frame, and not with the top-level page.
-func IsFromEmbeddedPage(h *fasthttp.RequestHeader) bool {
-	return len(h.Peek("Sec-Fetch-Storage-Access")) > 0
-}
-
 // SetsCookie reports whether an answer sets a cookie with another name than except.
 func SetsCookie(h *fasthttp.ResponseHeader, except string) bool {
 	for name := range h.Cookies() {

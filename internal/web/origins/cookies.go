@@ -38,12 +38,31 @@ func IsCrossSite(h *fasthttp.RequestHeader) bool {
 	return string(h.Peek("Sec-Fetch-Site")) == "cross-site"
 }
 
-// NeedsCrossSiteCookie reports whether the response must set c in the form of [CrossSiteCookie], because the browser would
-// drop it otherwise. An operator's own SameSite always applies, and an operator's Secure says that clients use HTTPS.
-// A navigation gets the configured form, which is the only one that the loaded page's own requests can replace.
-func NeedsCrossSiteCookie(c *bayeux.Cookie, h *fasthttp.RequestHeader, overTLS bool) bool {
+// IsThirdParty reports whether the browser treats the request's cookies as a third party's. Sec-Fetch-Site does not show that for
+// another site's iframe, because it compares the URL with the frame, and not with the top-level page. A top-level navigation is
+// never a third party's.
+func IsThirdParty(h *fasthttp.RequestHeader) bool {
 	isFromForeignPage := IsCrossSite(h) && string(h.Peek("Sec-Fetch-Mode")) != "navigate"
-	return isFromForeignPage && c.SameSite == "" && (c.Secure || usesHTTPS(h, overTLS))
+	return isFromForeignPage || len(h.Peek("Sec-Fetch-Storage-Access")) > 0
+}
+
+// MayBeThirdParty reports whether a request that does not name its site comes from another host's page. Chromium's WebSocket
+// upgrades are like that.
+func MayBeThirdParty(h *fasthttp.RequestHeader) bool {
+	origin := h.Peek(fasthttp.HeaderOrigin)
+	return len(origin) > 0 && len(h.Peek("Sec-Fetch-Site")) == 0 && !Policy{}.Allows(string(origin), string(h.Host()))
+}
+
+// AllowsCrossSiteCookie reports whether the response may set c in the form of [CrossSiteCookie]. An operator's own SameSite
+// always applies, and an operator's Secure says that clients use HTTPS.
+func AllowsCrossSiteCookie(c *bayeux.Cookie, h *fasthttp.RequestHeader, overTLS bool) bool {
+	return c.SameSite == "" && (c.Secure || usesHTTPS(h, overTLS))
+}
+
+// NeedsCrossSiteCookie reports whether the response must set c in the form of [CrossSiteCookie], because the browser would
+// drop it otherwise.
+func NeedsCrossSiteCookie(c *bayeux.Cookie, h *fasthttp.RequestHeader, overTLS bool) bool {
+	return IsThirdParty(h) && AllowsCrossSiteCookie(c, h, overTLS)
 }
 
 // CrossSiteCookie returns c with the attributes that browsers demand of a cookie for a page on another site.
