@@ -76,14 +76,16 @@ func TestDownloadLimitsTheKernelsBuffers(t *testing.T) {
 				return peerOption(t, client.LocalAddr(), client.RemoteAddr(), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT)
 			}
 			body := newPageClient(t, client).begin(rawPage).Body
-			if _, err := io.CopyN(io.Discard, body, 1<<20); err != nil {
+			first, later := unprovenUnsent, provenUnsent
+			if tc.isInHandler {
+				first, later = handlerUnsent, handlerUnsent
+			}
+			testenv.Until(t, 20*time.Second, "a client that has not read has the first limit", func() bool { return unsentLimit() == first })
+			if _, err := io.CopyN(io.Discard, body, size-4096); err != nil { // The server may keep back the end of its write.
 				t.Fatal(err)
 			}
-			if got := unsentLimit(); got != maxUnsent {
-				t.Errorf("the limit on unsent bytes is %d, want %d", got, maxUnsent)
-			}
-			if _, err := io.CopyN(io.Discard, body, size-1<<20-4096); err != nil { // The server may keep back the end of its write.
-				t.Fatal(err)
+			if got := unsentLimit(); got != later {
+				t.Errorf("the limit on unsent bytes is %d, want %d", got, later)
 			}
 			r := <-requests
 			server := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
@@ -91,10 +93,60 @@ func TestDownloadLimitsTheKernelsBuffers(t *testing.T) {
 			if got := peerOption(t, server, balancer, unix.SOL_SOCKET, unix.SO_BUF_LOCK); got&unix.SOCK_RCVBUF_LOCK == 0 {
 				t.Error("the receive buffer towards the server can still grow")
 			}
+			if got := peerOption(t, server, balancer, unix.SOL_SOCKET, unix.SO_RCVBUF); got+unprovenUnsent > 1<<20 {
+				t.Errorf("the receive buffer has %d bytes, which is too much for a next client that never reads", got)
+			}
 			if n, err := io.Copy(io.Discard, body); n != 4096 || err != nil {
 				t.Errorf("the rest has %d bytes and ends with %v, want all of it", n, err)
 			}
 			testenv.Until(t, 20*time.Second, "the client's socket has no limit", func() bool { return unsentLimit() == 0 })
 		})
+	}
+}
+
+func TestShortResponseInALoopGetsNoUnsentLimit(t *testing.T) {
+	t.Parallel()
+	if got := unsentInLoop(500_000); got != 0 {
+		t.Errorf("the limit is %d, want none, because it costs CPU time and saves no memory", got)
+	}
+}
+
+func TestSlowReaderOfADownloadIsKeptUntilItStops(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	plainOnly(t, "it sets the client's receive buffer")
+	testenv.NeedLinux(t, testenv.TCPState)
+	cfg := quickConfig()
+	cfg.Limits.WriteTimeout = time.Second
+	cut := make(chan struct{})
+	serve := func(w http.ResponseWriter, _ *http.Request) {
+		defer close(cut)
+		for part := make([]byte, 1<<20); ; {
+			if _, err := w.Write(part); err != nil {
+				return
+			}
+		}
+	}
+	client := startWithFastPathIf(t, true, cfg, newFakeComet(t, "a", serve)).connection()
+	_ = tcpinfo.SocketOf(client).Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 64<<10) })
+	body := newPageClient(t, client).begin(rawPage).Body
+	if _, err := io.CopyN(io.Discard, body, provenLength); err != nil {
+		t.Fatal(err)
+	}
+	// At this pace, the kernel asks for more only after twice the timeout.
+	for range 40 {
+		select {
+		case <-cut:
+			t.Fatal("the client was cut while it was reading")
+		case <-time.After(cfg.Limits.WriteTimeout / 20):
+		}
+		if _, err := io.CopyN(io.Discard, body, 32<<10); err != nil {
+			t.Fatal(err)
+		}
+	}
+	select {
+	case <-cut:
+	case <-time.After(20 * time.Second):
+		t.Error("the client was kept after it had stopped reading")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // OnAnswer is called with the whole answer of the comet.
@@ -90,6 +91,17 @@ func (c *fastConn) write(p []byte) bool {
 		c.close()
 	}
 	return err == nil
+}
+
+// closeUnlessReading is called when a write has waited too long. The kernel can hold megabytes of an application's response, and asks
+// for more only when much of that has left. A steady, slow reader would look stalled meanwhile.
+func (c *fastConn) closeUnlessReading() {
+	limit := c.loop.b.conf().Limits.WriteTimeout
+	if isReading := c.app != nil && tcpinfo.HasDeliveredWithin(&c.sock, limit); isReading {
+		c.loop.events.Timeouts(limit / 10).Set(&c.sock)
+	} else {
+		c.close()
+	}
 }
 
 // keepAnswer copies what the client has yet to take.

@@ -50,7 +50,7 @@ func (c *fastConn) relayRest() {
 // writePart is write for a part of a stream.
 func (c *fastConn) writePart(part upstream.Part) bool {
 	c.app.stream.bytesOut += int64(part.Content)
-	c.app.unsent.noteLength(c.app.stream.bytesOut)
+	c.app.unsent.set(unsentInLoop(c.app.stream.bytesOut))
 	if part.Content > 0 {
 		c.comet.Current().NoteResponse()
 	}

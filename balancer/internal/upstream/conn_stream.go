@@ -47,8 +47,7 @@ func (p Part) WithHead(head []byte, room *[]byte) Part {
 
 // stream is how far an event loop has come in a body.
 type stream struct {
-	left      int   // This is headers.Chunked, or how much is to come.
-	length    int64 // This much content has come.
+	left      int // This is headers.Chunked, or how much is to come.
 	decoder   chunkDecoder
 	isAwaited bool // The server's time is running.
 }
@@ -62,6 +61,7 @@ func (c *Conn) tryStream(a Answer, data []byte, mayHaveMore bool) bool {
 	c.State, c.buf, c.stream = connStreaming, nil, &stream{left: a.Body}
 	c.spoiled = c.spoiled || a.Close
 	c.Sock.ClearTimeout()
+	c.LimitReceiveBuffer()
 	first := c.takePart(data[a.Head:], mayHaveMore)
 	if a.Body != headers.Chunked {
 		first.before = data[:a.Head]
@@ -90,8 +90,6 @@ func (c *Conn) ReadPart() (Part, error) {
 func (c *Conn) takePart(data []byte, mayHaveMore bool) Part {
 	p := c.loopPool
 	part, used := c.stream.next(data, &p.Scratch.Chunks)
-	c.stream.length += int64(part.Content)
-	c.LimitReceiveBuffer(c.stream.length)
 	if part.IsLast {
 		hasStrayBytes := used < len(data) || (mayHaveMore && !c.Sock.Quiet())
 		c.spoiled = c.spoiled || hasStrayBytes

@@ -15,7 +15,7 @@ func LimitUnsent(s Socket, size int) {
 // LimitReceiveBuffer sets the size of the receive buffer, which the kernel then no longer changes, unless the round trip is unknown
 // or longer than maxRoundTrip. If the peer may have been offered a larger window already, the buffer only stops growing, because a
 // smaller one would drop packets. A failure leaves the socket as it was.
-func LimitReceiveBuffer(s Socket, size int, maxRoundTrip time.Duration) (isResized bool) {
+func LimitReceiveBuffer(s Socket, size int, maxRoundTrip time.Duration) {
 	_ = s.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		switch {
@@ -23,8 +23,17 @@ func LimitReceiveBuffer(s Socket, size int, maxRoundTrip time.Duration) (isResiz
 		case int(info.Rcv_ssthresh) > size:
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, unix.SOCK_RCVBUF_LOCK) // Linux has this since 5.14.
 		default:
-			isResized = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, size/2) == nil // The kernel doubles it.
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, size/2) // The kernel doubles it.
 		}
 	})
-	return isResized
+}
+
+// HasDeliveredWithin reports whether the kernel has both sent data and had an acknowledgement in that time. A peer that has stopped
+// reading still acknowledges probes, and one that is gone is still sent data. The result is false if the kernel does not tell.
+func HasDeliveredWithin(s Socket, span time.Duration) (hasDelivered bool) {
+	_ = s.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		hasDelivered = err == nil && time.Duration(max(info.Last_data_sent, info.Last_ack_recv))*time.Millisecond < span
+	})
+	return hasDelivered
 }

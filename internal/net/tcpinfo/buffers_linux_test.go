@@ -24,11 +24,11 @@ func TestReceiveBufferIsLimitedOnlyWhereThatDoesNoHarm(t *testing.T) {
 	} {
 		conn, _ := testenv.TCPPair(t)
 		socket := SocketOf(conn)
-		isResized := LimitReceiveBuffer(socket, tc.size, tc.maxRoundTrip)
+		LimitReceiveBuffer(socket, tc.size, tc.maxRoundTrip)
 		var got int
 		_ = socket.Control(func(fd uintptr) { got, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) })
-		if (got == tc.size) != tc.isResized || isResized != tc.isResized {
-			t.Errorf("%+v: the buffer has %d bytes, and the result is %v", tc, got, isResized)
+		if (got == tc.size) != tc.isResized {
+			t.Errorf("%+v: the buffer has %d bytes", tc, got)
 		}
 	}
 }

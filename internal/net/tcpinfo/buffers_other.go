@@ -8,4 +8,7 @@ import "time"
 func LimitUnsent(Socket, int) {}
 
 // LimitReceiveBuffer does nothing on this system.
-func LimitReceiveBuffer(Socket, int, time.Duration) (isResized bool) { return false }
+func LimitReceiveBuffer(Socket, int, time.Duration) {}
+
+// HasDeliveredWithin is false on this system.
+func HasDeliveredWithin(Socket, time.Duration) bool { return false }
