@@ -97,5 +97,6 @@ func describeLog(s backup.Summary) string {
 	if s.MaxBytes > 0 {
 		size = units.FormatBytes(int(s.MaxBytes))
 	}
-	return strings.Join(append(rows, "limits:     store-max-age "+age+", store-max-bytes "+size, "channels:   "+strings.Join(s.Channels, ", ")), "\n")
+	return strings.Join(append(rows, "limits:     store-max-age "+age+", store-max-bytes "+size, "channels:   "+strings.Join(s.Channels, ", "),
+		"packed:     "+map[bool]string{true: "yes", false: "no"}[s.Packed]), "\n")
 }

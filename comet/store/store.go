@@ -39,6 +39,8 @@ type Span struct {
 	Start, End uint64
 	// Skipped is by how much End lies above the newest record, if the positions have jumped since that was stored.
 	Skipped uint64
+	// Stride is the usual distance between the positions of two records that were not appended together. Zero means 1.
+	Stride uint64
 }
 
 // Query asks for records.

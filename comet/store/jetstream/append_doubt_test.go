@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -17,11 +18,11 @@ import (
 func TestWholeListIsInDoubtAfterAnUnansweredBatch(t *testing.T) {
 	t.Parallel()
 	s := newScriptedStore(t)
-	list := must(s.encodeRun(entriesOf("a", 10), batchLimits{most: size{maxBatchRecords, maxBatchBytes}}))
+	list := must(s.records.encodeRun(entriesOf("a", 10), batchLimits{most: fullBatch}))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	for batchErr, want := range map[error]int{context.DeadlineExceeded: 9, errNotSent: 0} {
-		positions, inDoubt, err := s.appendSingly(ended, list.messages, batchErr, func() {})
+	for batchErr, want := range map[error]int{context.DeadlineExceeded: 9, natslog.ErrNotSent: 0} {
+		positions, inDoubt, err := s.records.appendSingly(ended, list.messages, batchErr, func() {})
 		if len(positions) > 0 || inDoubt != want || err == nil {
 			t.Errorf("after %q: got the positions %v, %d more in doubt and the error %v, want none, %d and an error",
 				batchErr, positions, inDoubt, err, want)
@@ -43,7 +44,7 @@ func TestRepeatedListIsConfirmedOnlyAsFarAsItIsStored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newScriptedStore(t)
-			list := must(s.encodeRun(entriesOf("a", 4), batchLimits{most: size{maxBatchRecords, maxBatchBytes}}))
+			list := must(s.records.encodeRun(entriesOf("a", 4), batchLimits{most: fullBatch}))
 			info := js.StreamInfo{Config: s.names.NewStream(1), State: js.StreamState{FirstSeq: 1, LastSeq: c.synced, Msgs: c.synced}}
 			info.Config.Replicas = 1
 			s.answer(js.DefaultAPIPrefix+"STREAM.INFO."+s.names.Stream, func() []*nats.Msg {
@@ -57,10 +58,10 @@ func TestRepeatedListIsConfirmedOnlyAsFarAsItIsStored(t *testing.T) {
 				return parts
 			})
 
-			v := must(s.renewView(info.Config, time.Now()))
+			v := must(s.renewView(s.node, &info, time.Now()))
 			ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 			defer cancel()
-			got, err := retry(ctx, s.Store, func(*nats.Conn) ([]uint64, error) { return s.findStored(ctx, v, list.messages, 10) })
+			got, err := retry(ctx, s.Store, func(*nats.Conn) ([]uint64, error) { return s.records.findStored(ctx, v, list.messages, 10) })
 			if err != nil || !slices.Equal(got, c.want) {
 				t.Errorf("got the positions %v and the error %v, want %v", got, err, c.want)
 			}

@@ -6,12 +6,15 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/halleycomet/halley/internal/store/gather"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // run is what one caller wants appended, in order.
 type run struct {
 	messages []*nats.Msg
-	size     size
+	size     gather.Size
 }
 
 // turn is what has become of a run.
@@ -51,7 +54,7 @@ type gatherer struct {
 // await returns when the run has been sent in a batch, or is to go alone, or ctx ends.
 func (g *gatherer) await(ctx context.Context, r run, limits batchLimits, send func([]*nats.Msg) (uint64, error)) turn {
 	if ctx.Err() != nil {
-		return turn{err: errNotSent}
+		return turn{err: natslog.ErrNotSent}
 	}
 	w := &waiter{r, limits, send, make(chan turn, 1)}
 	g.mu.Lock()
@@ -68,7 +71,7 @@ func (g *gatherer) await(ctx context.Context, r run, limits batchLimits, send fu
 	defer g.mu.Unlock()
 	if i := slices.Index(g.waiters, w); i >= 0 {
 		g.waiters, g.waiting = slices.Delete(g.waiters, i, i+1), g.waiting-len(r.messages)
-		return turn{err: errNotSent}
+		return turn{err: natslog.ErrNotSent}
 	}
 	select {
 	case t := <-w.turn:
@@ -83,15 +86,15 @@ func (g *gatherer) dispatchLocked() {
 		return
 	}
 	limits, total, n := g.waiters[0].limits, g.waiters[0].size, 1
-	alone := g.merging && total.records == 1
-	for ; !alone && n < len(g.waiters) && limits.allow(total.plus(g.waiters[n].size)); n++ {
-		total = total.plus(g.waiters[n].size)
+	alone := g.merging && total.Messages == 1
+	for ; !alone && n < len(g.waiters) && limits.allow(total.Plus(g.waiters[n].size)); n++ {
+		total = total.Plus(g.waiters[n].size)
 	}
 	group := g.waiters[:n]
-	g.waiters, g.waiting = slices.Clone(g.waiters[n:]), g.waiting-total.records
-	g.merging = total.records >= limits.fewest && n > 1 && limits.fewest == minBatchAlone
-	if total.records >= limits.fewest {
-		g.underWay += total.records
+	g.waiters, g.waiting = slices.Clone(g.waiters[n:]), g.waiting-total.Messages
+	g.merging = total.Messages >= limits.fewest && n > 1 && limits.fewest == natslog.MinBatchAlone
+	if total.Messages >= limits.fewest {
+		g.underWay += total.Messages
 		go g.sendGroup(group) // no caller's context may end it
 		return
 	}

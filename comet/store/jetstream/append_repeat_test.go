@@ -8,6 +8,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -26,7 +27,7 @@ func watchSingles(t *testing.T, s *Store) (wantFew func()) {
 		pending, _, err := sub.Pending()
 		check(t, err)
 		for range pending {
-			if m := must(sub.NextMsg(storetest.Patience)); m.Header.Get(batchIDHeader) == "" {
+			if m := must(sub.NextMsg(storetest.Patience)); m.Header.Get(natslog.BatchIDHeader) == "" {
 				singles[m.Header.Get(js.MsgIDHeader)] = true
 			}
 		}
@@ -54,7 +55,7 @@ func TestRepeatedListIsNotSentOneByOne(t *testing.T) {
 			if c.ownNATS {
 				s = open(t, remote("nats://"+ownNATS(t, &server.Options{})))
 			} else {
-				s = open(t, embedded(t))
+				s = open(t, unpacked(t, embedded(t)))
 			}
 			start, entries, others := storetest.Span(t, s).Start, entriesOf("a", listLength), entriesOf("b", 10*len(c.parts))
 			var first []store.Record
@@ -76,14 +77,14 @@ func TestListGoesOnAfterItsBatchTimedOut(t *testing.T) {
 	for name, arrived := range map[string]bool{"the response was lost": true, "the batch was lost": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := open(t, embedded(t))
+			s := open(t, unpacked(t, embedded(t)))
 			start, entries := storetest.Span(t, s).Start, entriesOf("a", listLength)
 			if arrived {
 				must(appendAll(t.Context(), s, entries))
 			}
 			wantFewSingles := watchSingles(t, s)
-			r := must(s.encodeRun(entries, batchLimits{most: size{maxBatchRecords, maxBatchBytes}}))
-			positions, _, err := s.appendSingly(t.Context(), r.messages, context.DeadlineExceeded, func() {})
+			r := must(s.records.encodeRun(entries, batchLimits{most: fullBatch}))
+			positions, _, err := s.records.appendSingly(t.Context(), r.messages, context.DeadlineExceeded, func() {})
 			check(t, err)
 			if arrived && len(positions) != listLength { // the caller would take the rest for not stored
 				t.Errorf("got %d positions, want %d", len(positions), listLength)

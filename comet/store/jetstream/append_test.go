@@ -14,9 +14,13 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/gather"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
+
+var fullBatch = gather.Size{Messages: natslog.MaxBatchRecords, Bytes: natslog.MaxBatchBytes}
 
 // entriesOf returns n entries whose keys and messages differ from those of any other name.
 func entriesOf(name string, n int) (all []store.Entry) {
@@ -47,13 +51,13 @@ func appendAll(ctx context.Context, s *Store, entries []store.Entry) (kept []sto
 func isBatched(t *testing.T, s *Store, r store.Record) bool {
 	_, api := operator(t, s)
 	stream := must(api.Stream(t.Context(), s.names.Stream))
-	return must(stream.GetMsg(t.Context(), r.Position)).Header.Get(batchIDHeader) != ""
+	return must(stream.GetMsg(t.Context(), r.Position)).Header.Get(natslog.BatchIDHeader) != ""
 }
 
 func TestListIsKeptOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	s := open(t, embedded(t))
-	start, entries := storetest.Span(t, s).Start, entriesOf("a", maxBatchRecords+20)
+	s := open(t, unpacked(t, embedded(t)))
+	start, entries := storetest.Span(t, s).Start, entriesOf("a", natslog.MaxBatchRecords+20)
 	f := storetest.Follow(t, s, start, nil)
 	kept := must(appendAll(t.Context(), s, entries))
 	if !isBatched(t, s, kept[0]) && !isBatched(t, s, kept[len(kept)-1]) {
@@ -72,7 +76,7 @@ func TestListEndsAtARefusedMessage(t *testing.T) {
 		"by the comet": func(r *store.Record) { r.Channel = "/*" },
 		"by NATS":      func(r *store.Record) { r.Message = []byte(strings.Repeat(" ", 2000)) },
 	} {
-		s := open(t, embedded(t))
+		s := open(t, unpacked(t, embedded(t)))
 		alter(t, s, func(c *js.StreamConfig) { c.MaxMsgSize = 1000 })
 		start, entries := storetest.Span(t, s).Start, entriesOf("a", 20)
 		spoil(&entries[10].Record)
@@ -86,23 +90,23 @@ func TestListEndsAtARefusedMessage(t *testing.T) {
 
 // holdGatherer makes callers wait, as behind a batch, until so many messages do.
 func holdGatherer(t *testing.T, s *Store) (releaseAt func(messages int)) {
-	g := &s.gatherer
+	g := &s.records.gatherer
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.underWay, g.crowded, g.merging = minBatchAlone, true, false // or the first to come would go alone
+	g.underWay, g.crowded, g.merging = natslog.MinBatchAlone, true, false // or the first to come would go alone
 	return func(messages int) {
 		testenv.Until(t, storetest.Patience, "the callers wait", func() bool {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			return g.waiting == messages
 		})
-		g.finishAttempt(minBatchAlone, batchLimits{fewest: minBatchAlone})
+		g.finishAttempt(natslog.MinBatchAlone, batchLimits{fewest: natslog.MinBatchAlone})
 	}
 }
 
 func TestCallersShareABatchButNoFailure(t *testing.T) {
 	t.Parallel()
-	s := open(t, embedded(t))
+	s := open(t, unpacked(t, embedded(t)))
 	alter(t, s, func(c *js.StreamConfig) { c.MaxMsgSize = 1000 })
 	start, repeated, large := storetest.Span(t, s).Start, entriesOf("repeated", 1), entriesOf("large", 1)
 	large[0].Record.Message = make([]byte, 2000)
@@ -132,7 +136,7 @@ func TestCallersShareABatchButNoFailure(t *testing.T) {
 
 func TestCallerThatGivesUpWaitingIsNotSent(t *testing.T) {
 	t.Parallel()
-	s := open(t, embedded(t))
+	s := open(t, unpacked(t, embedded(t)))
 	start := storetest.Span(t, s).Start
 	releaseAt := holdGatherer(t, s)
 	ctx, cancel := context.WithTimeout(t.Context(), retryPause)
@@ -147,11 +151,11 @@ func TestCallerThatGivesUpWaitingIsNotSent(t *testing.T) {
 
 func TestStreamOfAnEarlierReleaseGetsBatches(t *testing.T) {
 	t.Parallel()
-	s := open(t, embedded(t))
+	s := open(t, unpacked(t, embedded(t)))
 	stream := alter(t, s, func(c *js.StreamConfig) { c.AllowAtomicPublish = false })
 	must(appendAll(t.Context(), s, entriesOf("meanwhile", 10)))
 	testenv.Until(t, storetest.Patience, "batches are allowed", func() bool {
-		return must(stream.Info(t.Context())).Config.AllowAtomicPublish && s.minBatch.Load() == minBatchAlone
+		return must(stream.Info(t.Context())).Config.AllowAtomicPublish && s.records.minBatch.Load() == natslog.MinBatchAlone
 	})
 }
 
@@ -176,7 +180,7 @@ func TestGroupsOfCallersMerge(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		var g gatherer
 		var sizes []int
-		limits, one := batchLimits{minBatchAlone, size{maxBatchRecords, maxBatchBytes}}, run{make([]*nats.Msg, 1), size{1, 1}}
+		limits, one := batchLimits{natslog.MinBatchAlone, fullBatch}, run{make([]*nats.Msg, 1), gather.Size{Messages: 1, Bytes: 1}}
 		send := func(messages []*nats.Msg) (uint64, error) {
 			sizes = append(sizes, len(messages))
 			time.Sleep(time.Second)

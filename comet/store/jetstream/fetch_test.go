@@ -51,9 +51,9 @@ func TestAnswerThatHasLostARecordIsAskedForAgain(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 			defer cancel()
 			got, err := retry(ctx, s.Store, func(conn *nats.Conn) (positions []uint64, err error) {
-				records, err := s.getDirect(ctx, conn, natslog.Get{From: 1, Batch: natslog.BatchRecords})
+				records, err := s.names.GetDirect(ctx, conn, natslog.Get{From: 1, Batch: natslog.BatchRecords}, answerTimeout)
 				for _, r := range records {
-					positions = append(positions, r.Position)
+					positions = append(positions, r.Sequence)
 				}
 				return positions, err
 			})

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -38,7 +40,6 @@ type follower struct {
 
 	view     *view  // nil until the store has answered
 	position uint64 // what has been delivered
-	at       uint64 // the sequence number of that position in the view
 }
 
 // follow delivers records until something fails.
@@ -69,25 +70,32 @@ func (f *follower) followLive(ctx context.Context, conn *nats.Conn, live *nats.S
 			return err
 		}
 		m, err := natslog.ParseMessage(raw)
-		if err != nil || m.Sequence > f.at+1 {
+		next := f.view.jumps.SequenceAt(f.position) + 1
+		if err != nil || m.Sequence > next {
 			return err
 		}
 		if err := f.store.checkView(ctx, conn, f.view); err != nil {
 			return err
 		}
-		if m.Sequence == f.at+1 {
-			f.pass(f.store.decodeRecord(m))
+		if m.Sequence == next {
+			f.pass(ctx, f.store.decodeRecords(f.view.jumps, m), f.view.jumps.PositionOf(next))
 		}
 	}
 	return ctx.Err()
 }
 
-// pass delivers the next record, whose position is still its sequence number.
-func (f *follower) pass(r store.Record) {
-	f.at, r.Position = r.Position, f.view.jumps.PositionOf(r.Position)
-	f.position = r.Position
-	f.store.noteIssued(r.Position)
-	f.deliver(r)
+// pass delivers the messages that are new, until ctx ends. They are all that the log has up to a position.
+func (f *follower) pass(ctx context.Context, messages iter.Seq[store.Record], through uint64) {
+	f.store.noteIssued(through)
+	for r := range messages {
+		if ctx.Err() != nil {
+			return
+		} else if r.Position > f.position {
+			f.position = r.Position
+			f.deliver(r)
+		}
+	}
+	f.position = through
 }
 
 // catchUp delivers the records up to the present end of the log.
@@ -99,23 +107,18 @@ func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
 	span, all := natslog.SequenceSpan(info.StreamInfo), info.view.jumps
 	at, err := all.SequenceOf(f.position)
 	isReplaced := (f.view != nil && f.view.log != span.Log) || all.HasMarkAbove(f.position)
-	if err != nil || isReplaced || at < span.Start || at > span.End {
+	end := all.PositionAfter(span.End)
+	if err != nil || isReplaced || at < span.Start || f.position > end {
 		return store.ErrExpired
 	}
-	f.view, f.at, f.position = info.view, at, all.PositionAfter(at) // the log keeps only so many jumps without records
-	for f.at < span.End {
-		q := store.Query{After: f.at, Channel: allChannels, MaxRecords: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
-		page, err := f.store.readPage(ctx, conn, info.StreamInfo, q, f.store.names.AllSubjects(), span.End)
+	f.view, f.position = info.view, max(f.position, all.PositionAfter(at)) // the log keeps only so many jumps without records
+	for f.position < end && ctx.Err() == nil {
+		q := store.Query{After: f.position, Channel: allChannels, MaxRecords: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
+		page, err := f.store.readPage(ctx, conn, info, q, f.store.names.AllSubjects(), span.End)
 		if err := cmp.Or(err, f.store.checkView(ctx, conn, f.view)); err != nil {
 			return err
 		}
-		for _, r := range page.Records {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			f.pass(r)
-		}
-		f.at, f.position = page.Through, all.PositionAfter(page.Through)
+		f.pass(ctx, slices.Values(page.Records), page.Through)
 	}
-	return nil
+	return ctx.Err()
 }

@@ -33,6 +33,8 @@ func newScriptedStore(t *testing.T) scriptedStore {
 	cfg := DefaultConfig()
 	cfg.Engine = broker
 	s := must(New(cfg))
+	s.view.Store(&view{})
+	s.records.packedKeys.Store(&packedKeys{})
 	s.setConnection(conn, nil)
 	return scriptedStore{Store: s, t: t, node: conn}
 }

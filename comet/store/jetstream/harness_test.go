@@ -9,6 +9,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/store/engine"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -45,6 +46,19 @@ func startEngine(t testing.TB, cfg engine.Config) (e *engine.Engine, stop func()
 func embedded(t testing.TB) Config {
 	cfg := DefaultConfig()
 	cfg.Engine, _ = startEngine(t, engine.Config{Dir: t.TempDir()})
+	return cfg
+}
+
+// unpacked creates the log while a comet of 0.10.0 seems to be connected, so that it has a record for each message.
+func unpacked(t testing.TB, cfg Config) Config {
+	t.Helper()
+	s := must(New(cfg))
+	old := must(s.dial(t.Context(), cfg.address(), 0))
+	defer old.Close()
+	must(old.SubscribeSync(natslog.UsersSubject(s.names.Stream)))
+	must(old.RTT())
+	defer background(t, s.Run)()
+	storetest.Span(t, s)
 	return cfg
 }
 

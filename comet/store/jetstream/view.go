@@ -11,9 +11,6 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// viewLife is how long a view is trusted without asking again. No other log can have taken its place by then.
-const viewLife = natslog.ClosedTime - 500*time.Millisecond
-
 var errViewChanged = errors.New("the store was restarted or restored meanwhile")
 
 // view says which log the stream has, and which positions its sequence numbers stand for. A sequence number from the store
@@ -23,20 +20,22 @@ type view struct {
 	log       string
 	jumpsText string
 	jumps     natslog.Jumps
+	leader    string
+	maxPack   int
 	asked     time.Time // when the request for it was sent
 }
 
 func (v *view) equals(other *view) bool { return v.log == other.log && v.jumpsText == other.jumpsText }
 
-// isFresh also asks the wall clock, because the monotonic one may stand still while a machine is suspended.
-func (v *view) isFresh() bool {
-	now := time.Now()
-	return now.Sub(v.asked) < viewLife && now.Round(0).Sub(v.asked) < viewLife
-}
+func (v *view) isFresh() bool { return natslog.IsFresh(v.asked) }
 
 // renewView returns the view of a response, and keeps it unless a later request has been answered already.
-func (s *Store) renewView(cfg js.StreamConfig, asked time.Time) (v *view, err error) {
-	v = &view{log: cfg.Metadata[natslog.LogKey], jumpsText: cfg.Metadata[natslog.JumpsKey], asked: asked}
+func (s *Store) renewView(conn *nats.Conn, info *js.StreamInfo, asked time.Time) (v *view, err error) {
+	cfg := info.Config
+	v = &view{
+		log: cfg.Metadata[natslog.LogKey], jumpsText: cfg.Metadata[natslog.JumpsKey],
+		leader: natslog.LeaderName(conn, info), maxPack: natslog.MaxPack(conn, cfg), asked: asked,
+	}
 	if known := s.view.Load(); known != nil && known.equals(v) {
 		v.jumps = known.jumps
 	} else if v.jumps, err = natslog.ParseJumps(cfg); err != nil {

@@ -76,7 +76,7 @@ func TestBackupRestoresIntoEachKindOfStore(t *testing.T) {
 
 func TestLargestRecordsAreCopied(t *testing.T) {
 	t.Parallel()
-	from, to := newNode(t), newNode(t)
+	from, to := newUnpackedNode(t), newUnpackedNode(t)
 	comet := from.fill(1)
 	for range 2 { // With the headers of a read, it exceeds what NATS sends.
 		must(comet.Append(t.Context(), "", store.Record{Channel: "/a/b", Message: bytes.Repeat([]byte("x"), 8<<20-100)}))
@@ -140,7 +140,7 @@ func damage(t *testing.T, dir string, i int) {
 
 func TestDamagedRecordFailsTheBackupAndLeavesTheFormerOne(t *testing.T) {
 	t.Parallel()
-	from := newNode(t)
+	from := newUnpackedNode(t)
 	from.fill(5000) // more than one part
 	former := from.save()
 	path := former.file.Name()

@@ -39,10 +39,8 @@ func opened(cfg js.StreamConfig) js.StreamConfig {
 	delete(cfg.Metadata, transferKey)
 	delete(cfg.Metadata, closerKey)
 	delete(cfg.Metadata, natslog.MovedToKey)
-	cfg.Metadata[natslog.LayoutKey] = natslog.Plain
-	if cfg.Metadata[natslog.JumpsKey] != "" {
-		cfg.Metadata[natslog.LayoutKey] = natslog.Jumping
-	}
+	all, _ := natslog.ParseJumps(cfg) // The link checks them, and so does the reader of a header.
+	cfg.Metadata[natslog.LayoutKey] = all.Layout()
 	return cfg
 }
 

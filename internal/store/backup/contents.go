@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
@@ -63,8 +67,10 @@ type contents struct {
 
 // tally counts the records of a log.
 type tally struct {
-	records, first, last uint64
-	oldest, newest       time.Time
+	records, messages uint64
+	first, last       uint64
+	firstEntries      int // in the first record
+	oldest, newest    time.Time
 }
 
 // count is each with a tally, and reports the progress of a step.
@@ -72,8 +78,9 @@ func (c contents) count(progress Progress, step string, visit func(record) error
 	total := c.Last + 1 - c.First
 	err = c.each(func(r record) error {
 		if t.records == 0 {
-			t.first, t.oldest = r.Sequence, time.Unix(0, r.Time)
+			t.first, t.oldest, t.firstEntries = r.Sequence, time.Unix(0, r.Time), countEntries(r.Subject, r.Message)
 		}
+		t.messages += uint64(pack.CountMessages(r.Subject, r.Message))
 		t.records, t.last, t.newest = t.records+1, r.Sequence, time.Unix(0, r.Time)
 		if t.records%natslog.BatchRecords == 1 {
 			progress(step, r.Sequence-c.First, total)
@@ -81,6 +88,14 @@ func (c contents) count(progress Progress, step string, visit func(record) error
 		return visit(r)
 	})
 	return t, err
+}
+
+// countEntries returns for how many positions a record has messages or blanks, and at least 1.
+func countEntries(subject, data []byte) int {
+	if _, isPack := pack.CutToken(subject); isPack {
+		return max(1, pack.Len(data))
+	}
+	return 1
 }
 
 // Progress is told how far a step has come. A total of 0 means that this is not known.
@@ -93,6 +108,8 @@ type Summary struct {
 	// Log is the name of the log that was copied.
 	Log      string `json:"log"`
 	Messages uint64 `json:"messages"`
+	// Packed says that further messages are stored in packs.
+	Packed bool `json:"packed"`
 	// HasHoles says that the store had lost messages by damage before.
 	HasHoles bool `json:"has_holes"`
 	// The times and positions are those of the oldest and the newest message, if there are any.
@@ -118,22 +135,48 @@ func (h header) maxAge() time.Duration {
 func (h header) summary(t tally) Summary {
 	var coverage store.Coverage
 	_ = json.Unmarshal([]byte(h.Metadata[natslog.CoverageKey]), &coverage) // comets report a text that they cannot read
+	all, _ := h.jumps()                                                    // they were checked when the header was read
 	s := Summary{
-		Made: h.Made, Log: h.Log, Messages: t.records, MaxAgeSeconds: h.maxAge().Seconds(), MaxBytes: max(0, h.MaxBytes),
+		Made: h.Made, Log: h.Log, Messages: t.messages, Packed: all.TakesPacks(), MaxAgeSeconds: h.maxAge().Seconds(), MaxBytes: max(0, h.MaxBytes),
 		Channels: slices.AppendSeq([]string{}, maps.Keys(coverage)),
 	}
 	slices.Sort(s.Channels)
 	if t.records > 0 {
-		all, _ := h.jumps() // they were checked when the header was read
 		s.HasHoles = t.records < h.Last+1-t.first
 		s.FirstTime, s.LastTime = t.oldest.UTC(), t.newest.UTC()
-		s.FirstPosition, s.LastPosition = all.PositionOf(t.first), all.PositionOf(t.last)
+		s.FirstPosition, s.LastPosition = all.PositionAt(pack.PlaceOf(t.first, t.firstEntries-1)), all.PositionOf(t.last)
 	}
 	return s
 }
 
-// summaryOf describes the log of a store.
-func summaryOf(info *js.StreamInfo) Summary {
-	state := info.State
-	return headerOf(info).summary(tally{state.Msgs, state.FirstSeq, state.LastSeq, state.FirstTime, state.LastTime})
+// summarize describes the log of a store.
+func (l *link) summarize(ctx context.Context, info *js.StreamInfo) (_ Summary, err error) {
+	h, state := headerOf(info), info.State
+	t := tally{records: state.Msgs, first: state.FirstSeq, last: state.LastSeq, firstEntries: 1, oldest: state.FirstTime, newest: state.LastTime}
+	if t.messages, err = l.countMessages(ctx, info); err != nil || t.records == 0 || !natslog.HasPacks(info.Config) {
+		return h.summary(t), err
+	}
+	err = l.persist(ctx, func(ctx context.Context) error {
+		part, err := l.Read(ctx, l.conn, info, readwire.Request{Filter: l.AllSubjects(), After: t.first - 1, UpTo: t.first, MaxRecords: 1, MaxBytes: 1}, untilSilence)
+		for _, m := range part.Messages {
+			t.firstEntries = countEntries([]byte(m.Subject), m.Data)
+		}
+		return err
+	})
+	return h.summary(t), err
+}
+
+// countMessages returns the number of messages in the log of a store.
+func (l *link) countMessages(ctx context.Context, info *js.StreamInfo) (count uint64, err error) {
+	err = l.persist(ctx, func(ctx context.Context) error {
+		count, err = l.CountMessages(ctx, l.conn, info, info.State.LastSeq, untilSilence)
+		return err
+	})
+	return count, explain("counting the store's messages", err)
+}
+
+// refuseMessages returns an error that has the number of messages in a log, in the place of %d.
+func (l *link) refuseMessages(ctx context.Context, info *js.StreamInfo, format string) error {
+	count, err := l.countMessages(ctx, info)
+	return cmp.Or(err, fmt.Errorf(format, count))
 }

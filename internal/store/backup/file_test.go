@@ -56,6 +56,28 @@ func TestBackupOfFormat1Opens(t *testing.T) {
 	to.mustHave(want)
 }
 
+// Every later release must restore this file too. It has single records, and then packs.
+func TestBackupWithPacksOpens(t *testing.T) {
+	t.Parallel()
+	const path = fixture + "-packed"
+	if _, err := os.Stat(path + ".backup"); err != nil && *update {
+		century := func(c *jetstream.Config) { c.MaxAge = 100 * 365 * 24 * time.Hour }
+		old, node := newUnpackedNode(t), newNode(t)
+		old.fill(2, century)
+		must(Move(t.Context(), old.Address, node.Address, "", noProgress))
+		node.fill(6, century)
+		must(Save(t.Context(), Running(node.Address), path+".backup", noProgress))
+		mustDo(t, os.WriteFile(path+".json", append(must(json.MarshalIndent(node.records(), "", "  ")), '\n'), 0o644))
+	}
+	f, to := must(Open(t.Context(), path+".backup", noProgress)), newNode(t)
+	defer f.Close()
+	var want []store.Record
+	mustDo(t, json.Unmarshal(must(os.ReadFile(path+".json")), &want))
+	mustDescribe(t, f.Summary, want, true)
+	mustDo(t, to.restore(f, false))
+	to.mustHave(want)
+}
+
 func readAll(data []byte) (t tally, err error) {
 	h, t, err := check(iotest.HalfReader(bytes.NewReader(data)), noProgress)
 	h.summary(t)

@@ -79,6 +79,27 @@ type site struct {
 
 func newNode(t *testing.T) site { return nodeOn(t, t.TempDir()) }
 
+// newUnpackedNode has an empty log as release 0.10.0 would have made it.
+func newUnpackedNode(t *testing.T) site {
+	s := newNode(t)
+	defer s.oldComet()()
+	c, stop := s.comet()
+	defer stop()
+	storetest.Span(t, c)
+	return s
+}
+
+// oldComet announces itself as a comet of release 0.10.0 does.
+func (s site) oldComet() (stop func()) {
+	l := s.link()
+	sub := must(l.conn.SubscribeSync(natslog.UsersSubject(l.Stream)))
+	must(l.conn.RTT())
+	return func() {
+		mustDo(s, sub.Unsubscribe())
+		must(l.conn.RTT())
+	}
+}
+
 func nodeOn(t *testing.T, dir string) site {
 	e := must(engine.New(engine.Config{Dir: dir}))
 	stop := background(t, e.Run)

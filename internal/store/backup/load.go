@@ -125,7 +125,7 @@ func (l *link) tryLoad(ctx context.Context, c contents, beside js.StreamConfig) 
 
 func checkCount(state js.StreamState, records, end uint64) error {
 	if state.Msgs != records || state.LastSeq != end {
-		return fmt.Errorf("the store has taken %d messages up to the record %d, instead of %d up to %d", state.Msgs, state.LastSeq, records, end)
+		return fmt.Errorf("the store has taken %d records up to the number %d, instead of %d up to %d", state.Msgs, state.LastSeq, records, end)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func TestRestoreGoesOnAboveThePositionsOfTheReplacedLog(t *testing.T) {
 
 func TestMoveFailsIfTheClosedLogTakesAMessage(t *testing.T) {
 	t.Parallel()
-	from, to := newNode(t), newNode(t)
+	from, to := newUnpackedNode(t), newNode(t)
 	from.fill(10)
 	l := from.link()
 	api := must(js.New(l.conn, js.WithDefaultTimeout(patience)))
@@ -64,7 +64,7 @@ func TestMoveFailsIfTheClosedLogTakesAMessage(t *testing.T) {
 // A request whose response is lost is sent again, and then finds the stream that it has begun.
 func TestUploadBeginsAgainOnlyOverItsOwnStream(t *testing.T) {
 	t.Parallel()
-	s := newNode(t)
+	s := newUnpackedNode(t)
 	s.fill(3)
 	f, l := s.save(), newNode(t).link()
 	v := must(l.vacate(t.Context(), acceptAny, func() error { return nil }))

@@ -58,12 +58,20 @@ func MarkRestored(ctx context.Context, address natslog.Address, force bool, prog
 	case isClosed:
 		sleep.For(ctx, natslog.ClosedTime) // the log may only just have been closed
 	}
-	return summaryOf(info), l.markAndOpen(ctx, info, 0)
+	if s, err = l.summarize(ctx, info); err != nil {
+		return s, err
+	}
+	return s, l.markAndOpen(ctx, info, 0)
 }
 
 // markAndOpen marks a log as restored, with new positions above issued, and opens it if it is closed.
 func (l *link) markAndOpen(ctx context.Context, info *js.StreamInfo, issued uint64) error {
 	isClosed := natslog.IsClosed(info.Config)
+	if !natslog.IsOwnNode(natslog.LeaderName(l.conn, info)) {
+		if err := natslog.SetPacked(info, false, time.Now()); err != nil {
+			return err
+		}
+	}
 	if err := natslog.MarkRestored(info, issued, time.Now()); err != nil {
 		return err
 	} else if !isClosed {

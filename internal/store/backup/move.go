@@ -14,7 +14,7 @@ import (
 )
 
 // Move closes a log for good, and continues it in another store. Its positions and its ID stay, so clients get no gap. The
-// closed log remembers the name of the new store, so that comets can follow.
+// closed log remembers the name of the new store, so that comets can follow. New messages are packed there, if that is certain to work.
 func Move(ctx context.Context, from, to natslog.Address, name string, progress Progress) (Summary, error) {
 	source, err := connect(ctx, from, progress)
 	if err != nil {
@@ -56,11 +56,15 @@ type move struct {
 
 // transfer copies the log, and returns the source as moved. If it fails, the source is open again.
 func (m move) transfer(ctx context.Context, old *js.StreamInfo) (*js.StreamInfo, error) {
+	packed, err := m.decidePacking(ctx, old)
+	if err != nil {
+		return nil, fmt.Errorf("%w; nothing was changed", err)
+	}
 	v, err := m.prepareTarget(ctx, old)
 	if err != nil {
 		return nil, explain("the new store", err)
 	}
-	moved, err := m.copyClosed(ctx, v)
+	moved, err := m.copyClosed(ctx, v, packed)
 	if err == nil {
 		return moved, nil
 	}
@@ -82,7 +86,7 @@ func (m move) prepareTarget(ctx context.Context, old *js.StreamInfo) (vacancy, e
 		case isSameLog:
 			return errors.New("it is the same store as the old one, or a copy of it")
 		case there.State.Msgs > 0:
-			return fmt.Errorf("it has %d messages, but must be empty", there.State.Msgs)
+			return m.target.refuseMessages(ctx, there, "it has %d messages, but must be empty")
 		}
 		return nil
 	}
@@ -106,12 +110,16 @@ func continues(later, earlier *js.StreamInfo) bool {
 }
 
 // copyClosed closes the source, copies it, and notes it as moved.
-func (m move) copyClosed(ctx context.Context, v vacancy) (*js.StreamInfo, error) {
+func (m move) copyClosed(ctx context.Context, v vacancy, packed bool) (*js.StreamInfo, error) {
 	old, err := m.closeSource(ctx)
 	if err != nil {
 		return nil, explain("closing the old store", err)
 	}
-	loaded, err := m.target.load(ctx, m.source.contents(ctx, old), v)
+	c := m.source.contents(ctx, old)
+	if c.header, err = headerAfterMove(*old, packed); err != nil {
+		return nil, err
+	}
+	loaded, err := m.target.load(ctx, c, v)
 	if err != nil {
 		return nil, explain("copying the log", err)
 	}
@@ -181,7 +189,7 @@ func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, er
 	}
 	has := func(key string) bool { return info != nil && info.Config.Metadata[key] == moved.Config.Metadata[key] }
 	if has(natslog.LogKey) && !natslog.IsClosed(info.Config) && info.State.LastSeq >= moved.State.LastSeq {
-		return summaryOf(info), nil
+		return m.target.summarize(ctx, info)
 	}
 	if !has(transferKey) || !isUnusedCopy(info) {
 		return Summary{}, fmt.Errorf("the old store's log has moved before, to %s", moved.Config.Metadata[natslog.MovedToKey])
@@ -189,9 +197,13 @@ func (m move) openTarget(ctx context.Context, moved *js.StreamInfo) (Summary, er
 	if err := m.target.adopt(info); err != nil {
 		return Summary{}, explain("the new store", err)
 	}
+	s, err := m.target.summarize(ctx, info)
+	if err != nil {
+		return Summary{}, fmt.Errorf("the new store: %w; repeat the move", err)
+	}
 	info.Config.Duplicates = moved.Config.Duplicates
 	if err := m.target.open(ctx, info.Config); err != nil {
 		return Summary{}, fmt.Errorf("opening the new store: %w; repeat the move", err)
 	}
-	return summaryOf(info), nil
+	return s, nil
 }

@@ -42,11 +42,14 @@ func Restore(ctx context.Context, f *File, to natslog.Address, o RestoreOptions)
 	hasMessages := func(old *js.StreamInfo) bool { return old != nil && old.State.Msgs > 0 && !isUnusedCopy(old) }
 	accept := func(old *js.StreamInfo) error {
 		if hasMessages(old) && !o.Replace {
-			return fmt.Errorf("the store has %d messages, which only --replace deletes", old.State.Msgs)
+			return l.refuseMessages(ctx, old, "the store has %d messages, which only --replace deletes")
 		}
 		return nil
 	}
 	old, err := l.prepareLoad(ctx, rand.Text(), accept)
+	if err == nil && natslog.HasPacks(f.contents.config()) {
+		_, err = l.checkMayHave(ctx, f.contents.config())
+	}
 	if err == nil {
 		r.Expired, err = l.checkRetention(f, old, o.Notify)
 	}

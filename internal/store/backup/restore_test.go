@@ -147,7 +147,7 @@ func TestBackupOlderThanItsRetentionIsRestoredWhole(t *testing.T) {
 	f.contents.MaxAge = time.Second
 	to := newNode(t)
 	mustDo(t, to.restore(f, false))
-	if info := to.info(); info.State.Msgs != f.Messages || info.Config.MaxAge != 0 || summaryOf(info).MaxAgeSeconds != 1 {
+	if info := to.info(); info.State.Msgs != f.Messages || info.Config.MaxAge != 0 || must(to.link().summarize(t.Context(), info)).MaxAgeSeconds != 1 {
 		t.Errorf("got %d of %d messages, with %+v", info.State.Msgs, f.Messages, info.Config)
 	}
 }

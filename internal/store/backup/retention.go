@@ -10,6 +10,7 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/units"
 )
 
@@ -55,18 +56,18 @@ func (l *link) checkRetention(f *File, old *js.StreamInfo, notify func(string)) 
 	return expired, nil
 }
 
-// countBefore returns the number of records at the start that are older than a time.
-func (c contents) countBefore(t time.Time) (records uint64, err error) {
+// countBefore returns the number of messages at the start that are older than a time.
+func (c contents) countBefore(t time.Time) (messages uint64, err error) {
 	reached := errors.New("a younger record")
 	err = c.each(func(r record) error {
 		if r.Time >= t.UnixNano() {
 			return reached
 		}
-		records++
+		messages += uint64(pack.CountMessages(r.Subject, r.Message))
 		return nil
 	})
 	if errors.Is(err, reached) {
 		err = nil
 	}
-	return records, err
+	return messages, err
 }

@@ -131,7 +131,7 @@ func TestNodeStartsDuringTheBackupOfItsDirectory(t *testing.T) {
 
 func TestBackupOfAStoppedNodeFailsAtDamage(t *testing.T) {
 	t.Parallel()
-	s := newNode(t)
+	s := newUnpackedNode(t)
 	s.fill(2500)
 	s.stop()
 	_, err := saveStopped(t, s.dir, at("copying", func() { damage(t, s.dir, 2400) }))

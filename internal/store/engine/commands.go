@@ -1,20 +1,61 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
+	"math"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
-// answerVerifications serves the requests of restores and moves.
-func answerVerifications(conn *nats.Conn, node string, logs *logSet) error {
-	_, err := conn.Subscribe(readwire.VerifySubject(node), func(m *nats.Msg) {
-		text, _ := json.Marshal(verify(logs, string(m.Data)))
-		_ = m.Respond(text) // without an answer, the command asks again
-	})
+// answerCommands serves the requests that only commands make, or comets rarely.
+func answerCommands(n instance, logs *logSet) (err error) {
+	node := n.server.Name()
+	for subject, answer := range map[string]func(request []byte) any{
+		readwire.VerifySubject(node): func(stream []byte) any { return verify(logs, string(stream)) },
+		readwire.CountSubject(node):  func(request []byte) any { return countMessages(logs, request) },
+		readwire.CensusSubject:       func(stream []byte) any { return takeCensus(n.server, string(stream)) },
+	} {
+		_, failure := n.conn.Subscribe(subject, func(m *nats.Msg) {
+			text, _ := json.Marshal(answer(m.Data))
+			_ = m.Respond(text) // without an answer, the command asks again
+		})
+		err = errors.Join(err, failure)
+	}
 	return err
+}
+
+func countMessages(logs *logSet, request []byte) (c readwire.Counted) {
+	var q readwire.Request
+	err := json.Unmarshal(request, &q)
+	all, unlisted := logs.list() // A restore may just have replaced the log.
+	if log := all[q.Stream]; log == nil {
+		err = cmp.Or(err, unlisted, errNoSuchLog)
+	} else if err == nil {
+		c.Messages, err = log.CountMessages(q.After, q.UpTo)
+	}
+	if err != nil {
+		c.Fault = err.Error()
+	}
+	return c
+}
+
+func takeCensus(s *server.Server, stream string) readwire.Census {
+	c := readwire.Census{Node: s.Name(), Peers: s.NumRemotes()}
+	subject := natslog.UsersSubject(stream)
+	if users, err := s.Subsz(&server.SubszOptions{Subscriptions: true, Test: subject, Limit: math.MaxInt32}); err == nil { // or no log has that name
+		for _, sub := range users.Subs {
+			if sub.Subject == subject && sub.Queue != natslog.KnowsPacks {
+				c.OldComets++
+			}
+		}
+	}
+	return c
 }
 
 // verify tells a restore what this node has on its disk. NATS does not sync the files that it restores, and

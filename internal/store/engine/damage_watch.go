@@ -109,7 +109,7 @@ func (w *watcher) recordLogStarts(s *server.Server) error {
 // recordLogEnds notes each record as it is confirmed. A lone node has nobody else to tell it that its newest ones are gone.
 func recordLogEnds(conn *nats.Conn, logs *logSet) error {
 	_, err := conn.Subscribe("halley.*.live.>", func(m *nats.Msg) {
-		if m.Header.Get("Nats-Batch-Id") != "" && m.Header.Get("Nats-Batch-Commit") == "" {
+		if m.Header.Get(natslog.BatchIDHeader) != "" && m.Header.Get(natslog.BatchCommitHeader) == "" {
 			return // the last of its batch is about to follow
 		}
 		sequence, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64)

@@ -7,7 +7,7 @@
 //
 // The directory holds NATS's folder jetstream, and the file halley-node. That file is locked while a process uses the
 // directory, and says in one line which node it belongs to. NATS would drop the data of a node that came back in another
-// role, so that is refused.
+// role, so that is refused. While the node has a packed log, the line says so too, and release 0.10.0 then refuses the directory.
 //
 // The folder halley-socket, which only its owner can enter, has a Unix socket for the operator's commands. See [Dir].
 //
@@ -18,6 +18,12 @@
 //
 // After a failed write, as on a full disk, NATS writes nothing more. Run then starts it again, until that works.
 //
+// # Appends
+//
+// Comets send the messages for a packed log to its leader. That drops known keys, joins the waiting requests into as few records as
+// possible, and responds when NATS has confirmed them. It keeps the keys of the last two minutes in memory, at about 50 bytes
+// each, and reads them from the log when it takes over.
+//
 // # Reads and damage
 //
 // NATS writes the logs, but the engine reads their files for the comets. It checks all records before each start of the
@@ -25,7 +31,7 @@
 // it stops the server. A lone node then keeps the whole records, and leaves holes that readers are told of. A node of
 // three waits until both others are healthy, and copies from them. The damaged files go to the folder damaged.
 //
-// Run owns all goroutines.
+// Run owns all goroutines, except that a write may outlast it for a moment. The lock of all packers precedes that of one.
 package engine
 
 import (
@@ -63,6 +69,7 @@ type Engine struct {
 
 	repairing  atomic.Bool // the files are damaged, and have yet to be mended or set aside
 	repairName string      // the folder of that repair, which a further attempt uses too; only Run uses it
+	claim      *dirClaim   // only Run uses it
 	hasServed  bool        // ready is closed; only Run uses it
 }
 
@@ -90,11 +97,11 @@ func (e *Engine) InProcessConn() (net.Conn, error) {
 
 // Run serves until ctx ends. It fails only at its start, and may be called once.
 func (e *Engine) Run(ctx context.Context) error {
-	lock, err := claimDir(e.cfg.Dir, e.cfg.role())
-	if err != nil {
+	var err error
+	if e.claim, err = claimDir(e.cfg.Dir, e.cfg.role()); err != nil {
 		return err
 	}
-	defer lock.Close()
+	defer e.claim.Close()
 	defer e.serveSocket()()
 	for {
 		err := e.serve(ctx, true)
@@ -141,6 +148,7 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 	defer func() {
 		n.stop()
 		_ = watch.findFlaws(true) // the next start finds them again
+		e.claim.notePacks(logs)
 	}()
 	if !logs.replica {
 		if fault := faultOf(s); fault != "" {
@@ -151,7 +159,8 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 		}
 		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
-	err = cmp.Or(err, answerVerifications(n.conn, s.Name(), logs))
+	var writers packers
+	err = cmp.Or(err, answerCommands(n, logs), writers.answerAppends(ctx, n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}
@@ -167,6 +176,8 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 			return context.Cause(ctx)
 		case <-time.After(checkPeriod):
 		}
+		writers.expireKeys()
+		e.claim.notePacks(logs)
 		fault := faultOf(s)
 		if !s.JetStreamEnabled() || strings.Contains(fault, "write error") {
 			return errors.New(fault)

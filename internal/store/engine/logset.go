@@ -20,6 +20,8 @@ const (
 	raftDir    = natsDir + "/$SYS/_js_"
 )
 
+var errNoSuchLog = errors.New("the node has no such log")
+
 // logSet has the files of a node's logs, for one run of its server.
 type logSet struct {
 	dir     string

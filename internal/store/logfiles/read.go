@@ -17,8 +17,8 @@ type Progress struct {
 	Lost bool
 }
 
-// Read calls visit with the records that match a filter, above after and not above upTo, until it returns false. The
-// record's bytes are valid during that call. Read stops before a hole, and may stop earlier. Damage that has not been
+// Read calls visit with the records that match a filter, above after and not above upTo, until it returns false. In a
+// pack, the messages that do not match are blank. The record's bytes are valid during that call. Read stops before a hole, and may stop earlier. Damage that has not been
 // mended is an error, since another node may have the records.
 func (l *Log) Read(filter string, after, upTo uint64, visit func(Record) bool) (Progress, error) {
 	r := reader{log: l, filter: filter, at: after, upTo: upTo, visit: visit}
@@ -100,7 +100,7 @@ func (r *reader) readChunk(b *block, c *chunk) error {
 			continue
 		}
 		r.at = sequence
-		if matchesFilter(r.filter, record.Subject) && !r.visit(record) {
+		if record, ok := record.filtered(r.filter); ok && !r.visit(record) {
 			r.upTo = sequence
 		}
 	}

@@ -71,9 +71,12 @@ func (s *subjectSet) mayHave(k subjectKey) bool {
 // anySubject is the filter that all subjects fit.
 const anySubject = ">"
 
+// isDeep reports whether a filter matches any number of further tokens.
+func isDeep(filter string) bool { return filter == anySubject || strings.HasSuffix(filter, ".>") }
+
 // matchesFilter reports whether a subject fits a filter, which may end in .* or .>.
 func matchesFilter(filter string, subject []byte) bool {
-	deep, shallow, n := filter == anySubject || strings.HasSuffix(filter, ".>"), strings.HasSuffix(filter, ".*"), len(filter)-1
+	deep, shallow, n := isDeep(filter), strings.HasSuffix(filter, ".*"), len(filter)-1
 	if !deep && !shallow {
 		return filter == string(subject)
 	}

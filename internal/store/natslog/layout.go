@@ -4,11 +4,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/pack"
 )
 
 // The keys of a stream's metadata.
@@ -32,6 +34,8 @@ const (
 	Plain = "1"
 	// Jumping is an open log with [Jumps], which a reader of Plain would not see.
 	Jumping = "2"
+	// Packed is like Jumping, and some of its records are packs.
+	Packed = "3"
 
 	// Restoring, Moving and Moved are closed logs, which comets of all releases refuse.
 	Restoring = "restoring"
@@ -42,6 +46,14 @@ const (
 // ClosedTime is the least time from the closing of a log until another one is opened in its place. What a comet has learnt
 // about a log within less than that time therefore still holds.
 const ClosedTime = 3 * time.Second
+
+// IsFresh reports whether the response to a request that was sent at a time still holds, because no other log can have taken
+// the place of its own. It also asks the wall clock, because the monotonic one may stand still while a machine is suspended.
+func IsFresh(asked time.Time) bool {
+	const life = ClosedTime - 500*time.Millisecond
+	now := time.Now()
+	return now.Sub(asked) < life && now.Round(0).Sub(asked) < life
+}
 
 // DuplicateWindow is how long a stream remembers keys, in memory.
 const DuplicateWindow = 2 * time.Minute
@@ -90,6 +102,9 @@ func LayoutOf(name string) Layout {
 	return Layout{StreamPrefix + name, "halley." + name + ".log.", "halley." + name + ".live."}
 }
 
+// IsPack reports whether a record is a pack.
+func (l Layout) IsPack(m Message) bool { return strings.TrimPrefix(m.Subject, l.Log) == pack.Token }
+
 // NewStream returns the configuration of a new stream, without its limits.
 func (l Layout) NewStream(first uint64) js.StreamConfig {
 	return js.StreamConfig{
@@ -109,7 +124,7 @@ func (l Layout) NewStream(first uint64) js.StreamConfig {
 // CheckOpen returns an [ErrLayout] unless comets may use a stream.
 func CheckOpen(cfg js.StreamConfig) error {
 	switch version := cfg.Metadata[LayoutKey]; version {
-	case Plain, Jumping:
+	case Plain, Jumping, Packed:
 		return nil
 	case Restoring:
 		return ErrRestoring
@@ -121,7 +136,7 @@ func CheckOpen(cfg js.StreamConfig) error {
 		return fmt.Errorf("%w: the stream %s is not Halley's; name another log in the path of the store's URL", ErrLayout, cfg.Name)
 	default:
 		return fmt.Errorf("%w: the stream %s has version %.20q, and this release knows none above %s; run the release that made it",
-			ErrLayout, cfg.Name, version, Jumping)
+			ErrLayout, cfg.Name, version, Packed)
 	}
 }
 

@@ -25,7 +25,7 @@ const (
 var ErrClock = errors.New("this machine's clock is decades ahead")
 
 // nextPosition returns where a log goes on that has issued positions up to highest, as far as it knows. That is the present
-// microsecond: a log begins at its time of creation and takes fewer than a million records a second, so no copy of it has
+// microsecond: a log begins at its time of creation and uses fewer than a million positions a second, so no copy of it has
 // come as far.
 //
 // If this clock is behind, or an earlier one was ahead, whole steps are added. The result then still moves with the clock, so
@@ -42,9 +42,27 @@ func nextPosition(highest uint64, now time.Time) uint64 {
 func JumpAtStart(info *js.StreamInfo, now time.Time) error {
 	all, err := addJump(info, 0, now)
 	if err == nil {
-		setJumps(info, all)
+		setJumps(&info.Config, all)
 	}
 	return err
+}
+
+// SetPacked changes a stream's configuration so that new records are packs, or are not. No comet may have the log open.
+func SetPacked(info *js.StreamInfo, packed bool, now time.Time) error {
+	all, err := ParseJumps(info.Config)
+	if err != nil || all.TakesPacks() == packed {
+		return err
+	}
+	if all, err = all.with(SequenceSpan(info), 0, now); err == nil {
+		all[len(all)-1].Packed = packed
+		setJumps(&info.Config, all)
+	}
+	return err
+}
+
+// BeginWithPacks changes the configuration of a new stream. The jump lies before its start, so that the empty log skips nothing.
+func BeginWithPacks(cfg *js.StreamConfig) {
+	setJumps(cfg, Jumps{{Sequence: cfg.FirstSeq - 2, Position: cfg.FirstSeq - 1, AtStart: true, Packed: true}})
 }
 
 // MarkRestored is JumpAtStart for a log that is known to have lost records. New positions also lie above issued.
@@ -92,12 +110,15 @@ func mark(info *js.StreamInfo, all Jumps, i int) {
 	text, _ := json.Marshal(coverage)
 	metadata[LogKey], metadata[CoverageKey] = rand.Text(), string(text)
 	all[i].AtStart = false
-	setJumps(info, all)
+	setJumps(&info.Config, all)
 }
 
-func setJumps(info *js.StreamInfo, all Jumps) {
+func setJumps(cfg *js.StreamConfig, all Jumps) {
 	text, _ := json.Marshal(all)
-	info.Config.Metadata[LayoutKey], info.Config.Metadata[JumpsKey] = Jumping, string(text)
+	if all.HasPacks() {
+		text, _ = json.Marshal(packedJumps{all})
+	}
+	cfg.Metadata[LayoutKey], cfg.Metadata[JumpsKey] = all.Layout(), string(text)
 }
 
 // addJump returns a stream's jumps with a further one at its end.
@@ -114,9 +135,10 @@ func (all Jumps) with(span store.Span, issued uint64, now time.Time) (Jumps, err
 	if len(all) > 0 {
 		issued = max(issued, all[len(all)-1].Position)
 	}
+	takesPacks := all.TakesPacks()
 	// A power failure can take records from before an earlier jump. The jumps would then be out of order, which no reader accepts.
 	all = slices.DeleteFunc(all, func(j Jump) bool { return j.Sequence > span.End })
-	next := Jump{Sequence: span.End, Position: nextPosition(max(issued, all.PositionAfter(span.End)), now), AtStart: true}
+	next := Jump{Sequence: span.End, Position: nextPosition(max(issued, all.PositionAfter(span.End)), now), AtStart: true, Packed: takesPacks}
 	if next.Position > lastJumpPosition {
 		return nil, ErrClock
 	}
@@ -130,14 +152,18 @@ func (all Jumps) pruned(start uint64) Jumps {
 		all = all[1:]
 	}
 	for len(all) >= maxJumps {
-		// An old jump that no record follows goes first. Otherwise the oldest goes, and its records get lower positions.
-		drop := 0
-		for i := range maxJumps / 2 {
-			if all[i].Sequence == all[i+1].Sequence {
+		// An old jump that no record follows goes first. Otherwise the oldest goes, and its records get lower positions. For
+		// that, the jump before it needs the same stride.
+		drop := -1
+		for i := range len(all) - 1 {
+			if isUnused := all[i].Sequence == all[i+1].Sequence; isUnused && i < maxJumps/2 {
 				drop = i
 				break
+			} else if drop < 0 && all[i].Packed == all[:i].TakesPacks() {
+				drop = i
 			}
 		}
+		drop = max(drop, 0)
 		all = slices.Delete(all, drop, drop+1)
 	}
 	return all

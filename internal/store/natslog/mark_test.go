@@ -97,7 +97,7 @@ func TestJumpsStayBoundedOverTenThousandStarts(t *testing.T) {
 					l.info.State.Msgs++
 				}
 			}
-			setJumps(l.info, all)
+			setJumps(&l.info.Config, all)
 			if n, size := len(l.jumps()), len(l.info.Config.Metadata[JumpsKey]); n > c.wantAtMost || size > 48<<10 {
 				t.Errorf("got %d jumps in %d bytes, want at most %d in 48 KiB", n, size, c.wantAtMost)
 			}

@@ -39,10 +39,14 @@ func (l Layout) Read(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, 
 		return l.readDirect(ctx, conn, q, wait)
 	}
 	q.Stream, q.Packed = l.Stream, true
-	r, err := fetch(ctx, conn, readwire.Subject(leader), q, wait)
+	subject, explain := readwire.Subject(leader), func(err error) error { return err }
+	if HasPacks(info.Config) {
+		subject, explain = readwire.PacksSubject(leader), ExplainSilence
+	}
+	r, err := fetch(ctx, conn, subject, q, wait)
 	switch {
 	case err != nil:
-		return Part{}, err
+		return Part{}, explain(err)
 	case r.through <= q.After:
 		return Part{}, ErrLagging
 	case r.status == readwire.StatusLost:

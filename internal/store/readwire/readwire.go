@@ -1,4 +1,5 @@
-// Package readwire is how a comet, or a command, asks a node of Halley's own store for records.
+// Package readwire is how a comet, or a command, asks a node of Halley's own store for records. It also has the
+// subjects of the nodes' other services.
 //
 // The request is a [Request] as JSON, sent to the node's [Subject]. The answer is the records as [AppendRecord] packs them,
 // cut into messages of up to [PieceSize] bytes. Each has [OffsetHeader], and the last one also has a status.
@@ -18,7 +19,7 @@ type Request struct {
 	// The records have sequence numbers above After, and not above UpTo.
 	After uint64 `json:"after"`
 	UpTo  uint64 `json:"up_to"`
-	// The answer ends with the record that reaches one of these limits.
+	// The answer ends with the record that reaches one of these limits. A pack counts as its messages.
 	MaxRecords int `json:"max_records"`
 	MaxBytes   int `json:"max_bytes"`
 	// Packed asks for packed records, which are many times faster than a message for each.

@@ -1,0 +1,115 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+// mustContinue fills the log up to n entries, of which it has the first ones already, and checks how it is read.
+func (s site) mustContinue(before []store.Record, n int, wantRecords uint64) []store.Record {
+	s.Helper()
+	s.fill(n)
+	all := s.records()
+	if len(all) != n || s.info().State.Msgs != wantRecords {
+		s.Fatalf("got %d messages in %d records, want %d in %d", len(all), s.info().State.Msgs, n, wantRecords)
+	}
+	storetest.Same(s, "the former messages", all[:len(before)], before)
+	c, stop := s.comet()
+	defer stop()
+	channel := all[1].Channel
+	storetest.Same(s, channel, storetest.ReadAll(s, c, all[0].Position, channel),
+		slices.DeleteFunc(slices.Clone(all), func(r store.Record) bool { return r.Channel != channel }))
+	return all
+}
+
+func mustDescribe(t *testing.T, s Summary, all []store.Record, packed bool) {
+	t.Helper()
+	if s.Messages != uint64(len(all)) || s.FirstPosition != all[0].Position || s.LastPosition != all[len(all)-1].Position || s.Packed != packed {
+		t.Errorf("got %+v, want %d messages from %d, and packed: %t", s, len(all), all[0].Position, packed)
+	}
+}
+
+// Each store gets all earlier keys again, and must store only the new ones.
+func TestMovesPackAndUnpackALog(t *testing.T) {
+	t.Parallel()
+	old, packed, foreign, again := newUnpackedNode(t), newNode(t), newNATS(t, &server.Options{}), newNode(t)
+	all := old.mustContinue(nil, 10, 10)
+	mustDescribe(t, must(Move(t.Context(), old.Address, packed.Address, "there", noProgress)), all, true)
+	all = packed.mustContinue(all, 20, 11)
+	mustDescribe(t, packed.save().Summary, all, true)
+	mustDescribe(t, must(Move(t.Context(), packed.Address, foreign.Address, "there", noProgress)), all, false)
+	all = foreign.mustContinue(all, 30, 21)
+	mustDescribe(t, must(Move(t.Context(), foreign.Address, again.Address, "there", noProgress)), all, true)
+	again.mustContinue(all, 40, 22)
+}
+
+func TestMoveDoesNotPackUnderACometOfTheFormerRelease(t *testing.T) {
+	t.Parallel()
+	from, to := newUnpackedNode(t), newNode(t)
+	all := from.mustContinue(nil, 10, 10)
+	from.oldComet()
+	mustDescribe(t, must(Move(t.Context(), from.Address, to.Address, "there", noProgress)), all, false)
+	if layout := stateOf(to.info()); layout != natslog.Plain {
+		t.Errorf("got the layout %q", layout)
+	}
+}
+
+func TestBackupsRestoreIntoEitherKindOfStore(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		isPacked, isForeign bool
+		wantRecords         uint64
+	}{{true, false, 2}, {true, true, 11}, {false, false, 20}, {false, true, 20}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			t.Parallel()
+			from, to := map[bool]func(*testing.T) site{true: newNode, false: newUnpackedNode}[c.isPacked](t), newNode(t)
+			if c.isForeign {
+				to = newNATS(t, &server.Options{})
+			}
+			from.fill(10)
+			all, f := from.records(), from.save()
+			mustDescribe(t, f.Summary, all, c.isPacked)
+			mustDo(t, to.restore(f, false))
+			to.mustContinue(all, 20, c.wantRecords)
+			mustFail(t, to.restore(f, false), "the store has 20 messages")
+		})
+	}
+}
+
+func TestPacksAreNotRestoredUnderACometOfTheFormerRelease(t *testing.T) {
+	t.Parallel()
+	from, to := newNode(t), newUnpackedNode(t)
+	from.fill(10)
+	to.oldComet()
+	mustFail(t, to.restore(from.save(), true), "a comet of release 0.10.0 uses the log; upgrade that first; nothing was changed")
+}
+
+// Release 0.10.0 refuses a directory unless that file has exactly the node's role.
+func TestDirectorySaysWhetherItHasPacks(t *testing.T) {
+	t.Parallel()
+	s, old := newNode(t), newUnpackedNode(t)
+	role := func() string {
+		s.stop()
+		text := must(os.ReadFile(filepath.Join(s.dir, "halley-node")))
+		s = nodeOn(t, s.dir)
+		return strings.TrimSpace(string(text))
+	}
+	s.fill(1)
+	if got := role(); !strings.Contains(got, "needs Halley 0.11.0") {
+		t.Errorf("with packs, got %q", got)
+	}
+	mustDo(t, s.restore(old.save(), true))
+	if got := role(); got != "a store of one node" {
+		t.Errorf("without packs, got %q", got)
+	}
+}
