@@ -99,35 +99,35 @@ func (s *session) sharedEncoding(e *journal.Entry, c *journal.Cursor) *outgoing 
 		key.Mark = replayExt
 	}
 	o, _ := e.Form(key, func() any {
-		return withPosition(s.withStoredTime(withSender(broadcastOf(&e.Record), sender), e), e, c)
+		return s.encodeWithPosition(bayeux.RawJSON(broadcastOf(&e.Record)), sender, e, c)
 	}).(*outgoing)
 	return o
 }
 
-// withStoredTime tells a session that has asked for sessionExt when a message was stored, since it may be delivered much later.
-func (s *session) withStoredTime(broadcast []byte, e *journal.Entry) bayeux.RawJSON {
-	message := bayeux.RawJSON(broadcast)
-	if !s.wantsInfo {
-		return message
+// encodeWithPosition adds the position of e to its message, and the sender unless that is empty. A session that has asked for
+// sessionExt is also told when the message was stored, since it may be delivered much later.
+func (s *session) encodeWithPosition(message bayeux.RawJSON, sender string, e *journal.Entry, c *journal.Cursor) *outgoing {
+	ext := message.Field("ext")
+	if sender != "" {
+		ext = ext.With(bayeux.ExtUser, bayeux.String(sender))
 	}
-	return message.With("ext", message.Field("ext").With(endpoint.ExtStoredTime, bayeux.String(e.Time.UTC().Format(time.RFC3339Nano))))
+	if s.wantsInfo {
+		ext = ext.With(endpoint.ExtStoredTime, bayeux.String(e.Time.UTC().Format(time.RFC3339Nano)))
+	}
+	if !c.Replay {
+		return withResumeMark(message, ext, e.Channel, c, resume.Mark{Position: e.Position})
+	}
+	o := newOutgoing(e.Channel, []byte(withReplayID(message.With("ext", ext), &e.Record)), 0)
+	o.replay = true
+	return o
 }
 
-// withPosition adds the position of e to its message.
-func withPosition(message bayeux.RawJSON, e *journal.Entry, c *journal.Cursor) *outgoing {
-	if c.Replay {
-		o := newOutgoing(e.Channel, []byte(withReplayID(message, &e.Record)), 0)
-		o.replay = true
-		return o
-	}
-	return withResumeMark(message, e.Channel, c, resume.Mark{Position: e.Position})
-}
-
-func withResumeMark(message bayeux.RawJSON, channel string, c *journal.Cursor, mark resume.Mark) *outgoing {
+// withResumeMark gives a message an ext that also has the mark.
+func withResumeMark(message, ext bayeux.RawJSON, channel string, c *journal.Cursor, mark resume.Mark) *outgoing {
 	var marks resume.Marks
 	mark.Serial = c.Serial
 	marks.Add(c.Name, mark)
-	o := newOutgoing(channel, []byte(message.With("ext", message.Field("ext").With(resume.Ext, marks.JSON()))), 0)
+	o := newOutgoing(channel, []byte(message.With("ext", ext.With(resume.Ext, marks.JSON()))), 0)
 	o.marked = true
 	return o
 }

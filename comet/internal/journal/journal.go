@@ -220,8 +220,8 @@ func (j *Journal) deliverRecord(r store.Record) {
 	if !bayeux.ValidChannel(r.Channel) || bayeux.IsWild(r.Channel) {
 		return // no comet has written this
 	}
-	e := newEntry(r)
 	j.mu.Lock()
+	e := j.ring.newEntry(r)
 	j.ring.add(e, time.Now())
 	j.head.Store(r.Position)
 	j.mu.Unlock()

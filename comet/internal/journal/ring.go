@@ -81,6 +81,17 @@ func newRing(position uint64) ring {
 	return ring{floor: position, head: position, byName: map[string][]*Entry{}}
 }
 
+// newEntry shares the names of an earlier entry of the same channel, if there is one.
+func (r *ring) newEntry(record store.Record) *Entry {
+	earlier := r.byName[record.Channel]
+	if len(earlier) == 0 {
+		return newEntry(record)
+	}
+	last := earlier[len(earlier)-1]
+	record.Channel = last.Channel
+	return &Entry{Record: record, names: last.names}
+}
+
 func (r *ring) add(e *Entry, now time.Time) {
 	e.added, r.head = now, e.Position
 	r.bytes += e.size()
