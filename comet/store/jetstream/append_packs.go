@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -19,9 +18,6 @@ import (
 	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
-// maxRequests is how many requests may be on their way to a distant store.
-const maxRequests = 8
-
 // packAppender sends all that waits to the store's leader, as one request. The leader packs the messages, and checks their keys.
 type packAppender struct {
 	*Store
@@ -30,7 +26,7 @@ type packAppender struct {
 
 func newPackAppender(s *Store) *packAppender {
 	a := &packAppender{Store: s}
-	a.queue.Write = a.sendGroup
+	a.queue.Write, a.queue.MayOverlap = a.sendGroup, true
 	a.queue.Limit = gather.Size{Messages: natslog.MaxBatchRecords, Bytes: s.maxBatchBytes()}
 	return a
 }
@@ -64,8 +60,7 @@ func (a *packAppender) append(ctx context.Context, entries []store.Entry) (posit
 			return nil, fmt.Errorf("%w: the store takes no message of %d bytes", store.ErrRefused, ends[0])
 		}
 		c := &packCall{entries: data[:ends[count-1]], count: count, done: make(chan struct{})}
-		// The leader joins requests anyway. One at a time costs least, but would add a wait of up to one round trip.
-		a.queue.Add(c, min(maxRequests, 1+int(time.Duration(a.roundTrip.Load())/gather.MaxWait)))
+		a.queue.Add(c)
 		select {
 		case <-c.done:
 			sent = max(sent, count)

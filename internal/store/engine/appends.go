@@ -73,7 +73,7 @@ func (ps *packers) answerAppends(ctx context.Context, conn *nats.Conn, node stri
 			p = newPacker(ctx, conn, natslog.LayoutOf(strings.TrimPrefix(r.stream, natslog.StreamPrefix)))
 			ps.byStream[r.stream] = p
 		}
-		p.queue.Add(r, 1)
+		p.queue.Add(r)
 	})
 	return err
 }

@@ -2,7 +2,7 @@
 //
 // A [Queue] passes all that waits to one write. Callers that were answered together tend to come back together, and would settle
 // into two groups that take turns. So the next write waits for them: at most as long as the last write took, and at most
-// [MaxWait]. A lone caller never waits.
+// [MaxWait]. But callers that come at their own pace would wait in vain, so nobody waits while there are only a few messages.
 //
 // A queue has a goroutine for each write that is under way. Its lock is a leaf.
 package gather
@@ -13,8 +13,12 @@ import (
 	"time"
 )
 
-// MaxWait is the longest time that a write waits for callers.
-const MaxWait = 2 * time.Millisecond
+const (
+	// MaxWait is the longest time that a write waits for callers.
+	MaxWait = 2 * time.Millisecond
+	// crowd is the number of messages from which sharing a write pays for the waiting.
+	crowd = 4
+)
 
 // Size is that of some messages.
 type Size struct{ Messages, Bytes int }
@@ -38,19 +42,22 @@ type Queue[C Call] struct {
 	Write func(group []C) (answer func())
 	// Limit is the most that a group of several calls has.
 	Limit Size
+	// MayOverlap lets each of a few messages begin its own write. A crowd has one write at a time in any case.
+	MayOverlap bool
 
 	mu sync.Mutex
 	// guarded by mu
 	waiting  []C
 	size     Size // of those that wait
 	writers  int
-	expected int           // so many calls are likely to come
+	underWay struct{ calls, messages int }
+	expected int           // so many calls are likely to come, or 0 if the last write had no crowd
 	until    time.Time     // when to stop waiting for them
 	complete chan struct{} // nil unless a writer waits for them
 }
 
-// Add queues a call. It is written at once if fewer than width writes are under way.
-func (q *Queue[C]) Add(c C, width int) {
+// Add queues a call.
+func (q *Queue[C]) Add(c C) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting, q.size = append(q.waiting, c), q.size.Plus(c.Size())
@@ -58,11 +65,15 @@ func (q *Queue[C]) Add(c C, width int) {
 	case q.complete != nil && q.isCompleteLocked():
 		close(q.complete)
 		q.complete = nil
-	case q.complete == nil && q.writers < width:
+	case q.writers == 0, q.mayOverlapLocked():
 		q.writers++
 		go q.run()
 	}
 }
+
+func (q *Queue[C]) isCrowdedLocked() bool { return q.underWay.messages+q.size.Messages >= crowd }
+
+func (q *Queue[C]) mayOverlapLocked() bool { return q.MayOverlap && q.expected == 0 && !q.isCrowdedLocked() }
 
 func (q *Queue[C]) isCompleteLocked() bool {
 	return len(q.waiting) >= q.expected || !q.size.Fits(q.Limit)
@@ -70,40 +81,46 @@ func (q *Queue[C]) isCompleteLocked() bool {
 
 // run writes until nothing waits.
 func (q *Queue[C]) run() {
-	for group := q.take(); len(group) > 0; group = q.take() {
+	for group, messages := q.take(); len(group) > 0; group, messages = q.take() {
 		began := time.Now()
 		answer := q.Write(group)
 		now := time.Now()
 		q.mu.Lock()
-		q.expected, q.until = len(group)+len(q.waiting), now.Add(min(now.Sub(began), MaxWait))
+		if q.expected = 0; q.isCrowdedLocked() {
+			q.expected, q.until = q.underWay.calls+len(q.waiting), now.Add(min(now.Sub(began), MaxWait))
+		}
+		q.underWay.calls, q.underWay.messages = q.underWay.calls-len(group), q.underWay.messages-messages
 		q.mu.Unlock()
 		answer()
 	}
 }
 
 // take returns the next group. If there is none, its caller no longer counts as a writer.
-func (q *Queue[C]) take() []C {
+func (q *Queue[C]) take() (group []C, messages int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) > 0 && !q.isCompleteLocked() && q.complete == nil {
+	if isLeftToOther := q.writers > 1 && !q.mayOverlapLocked(); isLeftToOther {
+		q.writers--
+		return nil, 0
+	}
+	if len(q.waiting) > 0 && !q.isCompleteLocked() {
 		q.awaitCallersLocked()
 	}
-	q.waiting = slices.DeleteFunc(q.waiting, C.IsAbandoned)
-	n := 0
-	for size := (Size{}); n < len(q.waiting); n++ {
-		if size = size.Plus(q.waiting[n].Size()); n > 0 && !size.Fits(q.Limit) {
-			break
+	var size Size
+	all := slices.DeleteFunc(q.waiting, C.IsAbandoned)
+	q.waiting, q.size = nil, Size{}
+	for i, c := range all {
+		if grown := size.Plus(c.Size()); i == 0 || (q.waiting == nil && grown.Fits(q.Limit)) {
+			group, size = all[:i+1], grown
+		} else {
+			q.waiting, q.size = append(q.waiting, c), q.size.Plus(c.Size())
 		}
 	}
-	group := q.waiting[:n:n]
-	q.waiting, q.size = append([]C(nil), q.waiting[n:]...), Size{}
-	for _, c := range q.waiting {
-		q.size = q.size.Plus(c.Size())
-	}
-	if n == 0 {
+	if len(group) == 0 {
 		q.writers--
 	}
-	return group
+	q.underWay.calls, q.underWay.messages = q.underWay.calls+len(group), q.underWay.messages+size.Messages
+	return group, size.Messages
 }
 
 // awaitCallersLocked releases the lock meanwhile.
@@ -121,7 +138,5 @@ func (q *Queue[C]) awaitCallersLocked() {
 	case <-late.C:
 	}
 	q.mu.Lock()
-	if q.complete == complete {
-		q.complete = nil
-	}
+	q.complete = nil
 }

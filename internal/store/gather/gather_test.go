@@ -45,9 +45,9 @@ func newDisk(writeTime time.Duration) *disk {
 }
 
 // write returns how long a call has taken.
-func (d *disk) write(messages, width int) time.Duration {
+func (d *disk) write(messages int) time.Duration {
 	began, c := time.Now(), &call{messages: messages, done: make(chan struct{})}
-	d.Add(c, width)
+	d.Add(c)
 	<-c.done
 	return time.Since(began)
 }
@@ -57,7 +57,7 @@ func TestLoneCallerNeverWaits(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		d := newDisk(time.Millisecond)
 		for range 5 {
-			if took := d.write(1, 1); took != time.Millisecond {
+			if took := d.write(crowd); took != time.Millisecond {
 				t.Errorf("a write has taken %v", took)
 			}
 		}
@@ -68,17 +68,18 @@ func TestCallersThatComeBackShareOneWrite(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		d := newDisk(time.Millisecond)
+		d.MayOverlap = true
 		var callers sync.WaitGroup
 		for i := range 8 {
 			callers.Go(func() {
 				for range 5 {
 					time.Sleep(time.Duration(i+1) * 10 * time.Microsecond)
-					d.write(1, 1)
+					d.write(1)
 				}
 			})
 		}
 		callers.Wait()
-		if want := []int{1, 8, 8, 8, 8, 7}; !slices.Equal(d.groups, want) {
+		if want := []int{1, 1, 1, 7, 8, 8, 8, 6}; !slices.Equal(d.groups, want) {
 			t.Errorf("got the groups %v, want %v", d.groups, want)
 		}
 	})
@@ -88,20 +89,23 @@ func TestSecondCallerWaitsForAtMostTheLimits(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		writeTime, wantWait time.Duration
-		messages, width     int
+		messages            int
+		mayOverlap          bool
 	}{
-		"the time of a write": {writeTime: time.Millisecond, messages: 1, width: 1, wantWait: 2 * time.Millisecond},
-		"MaxWait":             {writeTime: time.Second, messages: 1, width: 1, wantWait: time.Second + MaxWait},
-		"a full group":        {writeTime: time.Second, messages: 101, width: 1, wantWait: time.Second},
-		"a wider queue":       {writeTime: time.Second, messages: 1, width: 2},
+		"the time of a write":    {writeTime: time.Millisecond, messages: crowd, wantWait: 2 * time.Millisecond},
+		"MaxWait":                {writeTime: time.Second, messages: crowd, mayOverlap: true, wantWait: time.Second + MaxWait},
+		"a full group":           {writeTime: time.Second, messages: 101, wantWait: time.Second},
+		"a few":                  {writeTime: time.Second, messages: 1, wantWait: time.Second},
+		"a few that may overlap": {writeTime: time.Second, messages: 1, mayOverlap: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				d := newDisk(c.writeTime)
-				go d.write(1, c.width)
+				d.MayOverlap = c.mayOverlap
+				go d.write(1)
 				time.Sleep(time.Nanosecond)
-				if waited := (d.write(c.messages, c.width) - c.writeTime).Round(time.Microsecond); waited != c.wantWait {
+				if waited := (d.write(c.messages) - c.writeTime).Round(time.Microsecond); waited != c.wantWait {
 					t.Errorf("it has waited for %v, want %v", waited, c.wantWait)
 				}
 			})
@@ -113,12 +117,12 @@ func TestGroupsKeepToTheLimitAndDropAbandonedCalls(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		d := newDisk(time.Second)
-		go d.write(1, 1)
+		go d.write(1)
 		time.Sleep(time.Nanosecond)
 		for i, messages := range []int{50, 1, 50, 150} {
-			d.Add(&call{messages, i == 1, make(chan struct{})}, 1)
+			d.Add(&call{messages, i == 1, make(chan struct{})})
 		}
-		d.write(1, 1)
+		d.write(1)
 		if want := []int{1, 2, 1, 1}; !slices.Equal(d.groups, want) {
 			t.Errorf("got the groups %v, want %v", d.groups, want)
 		}
