@@ -41,6 +41,8 @@ type Span struct {
 	Skipped uint64
 	// Stride is the usual distance between the positions of two records that were not appended together. Zero means 1.
 	Stride uint64
+	// Erased is a position up to which records may have been erased, so that a reader must not use its copies of them.
+	Erased uint64
 }
 
 // Query asks for records.
@@ -85,7 +87,7 @@ var ErrRefused = errors.New("the store refused the message")
 // ErrMoved means that the log is moving or has moved to another store, and has not been reached there.
 var ErrMoved = errors.New("the log has moved, so use the new store")
 
-// Store is a log that several comets append to and read. It is cut only at its old end. All methods may be called from
+// Store is a log that several comets append to and read. It is cut only at its old end, unless records are erased. All methods may be called from
 // many goroutines, also while the store is away, and return when their context ends.
 type Store interface {
 	// Append keeps a record, of which it ignores Position and Time, and returns its position once it is safe. It tries

@@ -158,7 +158,7 @@ func (j *Journal) Run(ctx context.Context) {
 	repeatEvery(ctx, checkPeriod, func() {
 		_, err := j.refreshSpan(ctx)
 		j.mu.Lock()
-		j.ring.trim(time.Now())
+		j.ring.trim(time.Now()) // also while the store is away
 		j.mu.Unlock()
 		if ctx.Err() == nil {
 			j.cfg.Checked(err)
@@ -204,6 +204,7 @@ func (j *Journal) followStore(ctx context.Context, began time.Time, late bool) {
 	}
 	j.mu.Lock()
 	j.ring, j.followed, j.restart = newRing(from), span.Log, restart
+	j.ring.erased = span.Erased
 	lapsed := j.head.Swap(from) != 0
 	if j.span.Log != span.Log {
 		restart()
@@ -265,6 +266,7 @@ func (j *Journal) refreshSpan(ctx context.Context) (store.Span, error) {
 	if span.Log != j.span.Log {
 		j.former, j.replaced = j.span.Log, time.Now()
 	}
-	j.span = span
+	j.span, j.ring.erased = span, span.Erased
+	j.ring.trim(time.Now())
 	return span, nil
 }

@@ -75,6 +75,7 @@ type ring struct {
 	floor, head uint64              // it has all entries after floor, up to head
 	byName      map[string][]*Entry // for each channel and pattern, in order; everything is under /**
 	bytes       int
+	erased      uint64 // it keeps no entries up to this position
 }
 
 func newRing(position uint64) ring {
@@ -101,11 +102,11 @@ func (r *ring) add(e *Entry, now time.Time) {
 	r.trim(now)
 }
 
-// trim removes the oldest entries, by age and by bytes.
+// trim removes the oldest entries, by age and by bytes, and those that the store may have erased.
 func (r *ring) trim(now time.Time) {
 	for all := r.byName["/**"]; len(all) > 0; all = r.byName["/**"] {
 		e := all[0]
-		if r.bytes <= ringBytes && now.Sub(e.added) < ringAge {
+		if r.bytes <= ringBytes && now.Sub(e.added) < ringAge && e.Position > r.erased {
 			return
 		}
 		r.floor = e.Position

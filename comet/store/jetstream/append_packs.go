@@ -53,7 +53,7 @@ func (a *packAppender) append(ctx context.Context, entries []store.Entry) (posit
 		return nil, 0, fmt.Errorf("%w: %v", store.ErrRefused, err)
 	}
 	sent := 0
-	positions, err = retry(ctx, a.Store, func(*nats.Conn) ([]uint64, error) {
+	positions, err = retryAppend(ctx, a.Store, func(*nats.Conn) ([]uint64, error) {
 		v := a.view.Load()
 		count := countFitting(ends, v.maxPack)
 		if count == 0 {

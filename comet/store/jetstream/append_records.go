@@ -87,7 +87,7 @@ func (a *recordAppender) appendSingly(ctx context.Context, messages []*nats.Msg,
 		m, rest := messages[len(positions)], messages[len(positions)+1:]
 		sent := false
 		var v *view
-		ack, err := retry(ctx, a.Store, func(conn *nats.Conn) (ack js.PubAck, err error) {
+		ack, err := retryAppend(ctx, a.Store, func(conn *nats.Conn) (ack js.PubAck, err error) {
 			defer attempted()
 			if v = a.view.Load(); v.jumps.TakesPacks() {
 				return ack, errOtherKind

@@ -16,7 +16,7 @@ import (
 // claimTime is how long a command waits for the objection of another one.
 const claimTime = 250 * time.Millisecond
 
-var errClaimed = errors.New("another restore or move is using the store")
+var errClaimed = errors.New("another restore, move or erasure is using the store")
 
 // claim keeps two commands from changing a log at once. It is a subscription, so it ends with a command that is killed. Each
 // command announces itself, and any other one objects. If two begin together, both fail before they have changed anything.

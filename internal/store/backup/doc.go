@@ -1,4 +1,5 @@
-// Package backup copies the log of durable channels to a file, back from it, and to another store, while comets use it.
+// Package backup copies the log of durable channels to a file, back from it, and to another store, while comets use it. It
+// also erases messages, by a copy without them.
 //
 // # The file, format 1
 //
@@ -21,8 +22,9 @@
 //
 //	restore   trial load, close the old log, add the guard, delete the old log, load, verify, delete the guard, mark and open
 //	move      empty and guard the target; close and guard the source; load and verify; note the source as moved; open the target
+//	erase     close and guard the log; save the rest of it in the guard; delete the log, load, verify; delete the guard and open
 //
-// The guard is an empty stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
+// The guard is a stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
 // stream is closed until all nodes have it, or in a restore the two that are left. So a command that is killed leaves no half log in use, and never two open ones.
 // The key halley.transfer in the metadata ties a closed copy to the command that made it, which lets a repeated command go on.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
-// The guard is an empty stream with one of the log's subjects. NATS then refuses to create the log, and also an update that a
+// The guard is a stream with one of the log's subjects. NATS then refuses to create the log, and also an update that a
 // comet had prepared before the log was closed, which would open it again.
 
 var errNodeMissing = errors.New("the store needs all of its nodes for this, and one does not respond")
@@ -46,7 +46,7 @@ func (l *link) addGuard(ctx context.Context, replicas int) (int, error) {
 	if err := l.delete(ctx, l.helperStream()); err != nil { // a command that was killed may have left its trial load
 		return 0, err
 	}
-	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: cmp.Or(replicas, l.NewStream(0).Replicas), MaxBytes: 1024}
+	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: cmp.Or(replicas, l.NewStream(0).Replicas), MaxBytes: max(1024, l.guardBytes), Discard: js.DiscardNew}
 	err := l.call(ctx, "CREATE", cfg.Name, cfg, nil)
 	if natslog.HasCode(err, natslog.CodeNotClustered) {
 		cfg.Replicas = 1

@@ -30,6 +30,11 @@ func MarkRestored(ctx context.Context, address natslog.Address, force bool, prog
 		err = natslog.CheckOpen(info.Config)
 	}
 	_, isClosed := errors.AsType[natslog.ClosedError](err)
+	if isClosed {
+		if err := l.checkNoErasure(ctx, info); err != nil {
+			return s, err
+		}
+	}
 	switch {
 	case err == nil:
 		if err = l.CheckUnused(l.conn); errors.Is(err, natslog.ErrInUse) {

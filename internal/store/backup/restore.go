@@ -47,6 +47,9 @@ func Restore(ctx context.Context, f *File, to natslog.Address, o RestoreOptions)
 		return nil
 	}
 	old, err := l.prepareLoad(ctx, rand.Text(), accept)
+	if err == nil && !o.Replace {
+		err = l.checkNoErasure(ctx, old)
+	}
 	if err == nil && natslog.HasPacks(f.contents.config()) {
 		_, err = l.checkMayHave(ctx, f.contents.config())
 	}

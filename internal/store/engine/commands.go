@@ -14,11 +14,12 @@ import (
 )
 
 // answerCommands serves the requests that only commands make, or comets rarely.
-func answerCommands(n instance, logs *logSet) (err error) {
+func (e *Engine) answerCommands(n instance, logs *logSet) (err error) {
 	node := n.server.Name()
 	for subject, answer := range map[string]func(request []byte) any{
 		readwire.VerifySubject(node): func(stream []byte) any { return verify(logs, string(stream)) },
 		readwire.CountSubject(node):  func(request []byte) any { return countMessages(logs, request) },
+		readwire.SweepSubject(node):  func(request []byte) any { return e.sweep(n.server, logs, request) },
 		readwire.CensusSubject:       func(stream []byte) any { return takeCensus(n.server, string(stream)) },
 	} {
 		_, failure := n.conn.Subscribe(subject, func(m *nats.Msg) {

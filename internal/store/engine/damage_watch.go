@@ -86,7 +86,7 @@ func (w *watcher) findFlaws(settled bool) (findings []error) {
 
 // recordLogStarts tells the logs what the server has dropped on purpose. It fails if a log's whole folder is gone.
 func (w *watcher) recordLogStarts(s *server.Server) error {
-	info, err := s.Jsz(&server.JSzOptions{Accounts: true, Streams: true})
+	streams, err := streamsOf(s)
 	if err != nil {
 		return err
 	}
@@ -94,13 +94,11 @@ func (w *watcher) recordLogStarts(s *server.Server) error {
 	if err != nil {
 		return err
 	}
-	for _, account := range info.AccountDetails {
-		for _, stream := range account.Streams {
-			if log := all[stream.Name]; log != nil {
-				_ = log.NoteStart(stream.State.FirstSeq)
-			} else if strings.HasPrefix(stream.Name, natslog.StreamPrefix) {
-				return fmt.Errorf("%s lacks the folder %s", w.logs.dir, stream.Name)
-			}
+	for _, stream := range streams {
+		if log := all[stream.Name]; log != nil {
+			_ = log.NoteStart(stream.State.FirstSeq)
+		} else if strings.HasPrefix(stream.Name, natslog.StreamPrefix) {
+			return fmt.Errorf("%s lacks the folder %s", w.logs.dir, stream.Name)
 		}
 	}
 	return nil

@@ -16,6 +16,8 @@
 // A single node also lifts its logs' limit on age before NATS opens them, so that nothing expires until a comet has set its
 // own. Three nodes cannot, because they have that limit in their Raft log.
 //
+// A node overwrites expired records in its files when the oldest is half as old again as the limit on age.
+//
 // After a failed write, as on a full disk, NATS writes nothing more. Run then starts it again, until that works.
 //
 // # Appends
@@ -49,6 +51,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
@@ -160,7 +163,7 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
 	var writers packers
-	err = cmp.Or(err, answerCommands(n, logs), writers.answerAppends(ctx, n.conn, s.Name(), logs))
+	err = cmp.Or(err, e.answerCommands(n, logs), writers.answerAppends(ctx, n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}
@@ -184,6 +187,8 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 		}
 		if err := watch.checkLogs(s, fault == ""); err != nil {
 			return err
+		} else if fault == "" {
+			_ = blankExpired(s, logs, (*logfiles.Log).HasLongExpired) // The next check tries again, and NATS reports a disk that takes no writes.
 		}
 	}
 }

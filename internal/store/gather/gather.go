@@ -73,7 +73,9 @@ func (q *Queue[C]) Add(c C) {
 
 func (q *Queue[C]) isCrowdedLocked() bool { return q.underWay.messages+q.size.Messages >= crowd }
 
-func (q *Queue[C]) mayOverlapLocked() bool { return q.MayOverlap && q.expected == 0 && !q.isCrowdedLocked() }
+func (q *Queue[C]) mayOverlapLocked() bool {
+	return q.MayOverlap && q.expected == 0 && !q.isCrowdedLocked()
+}
 
 func (q *Queue[C]) isCompleteLocked() bool {
 	return len(q.waiting) >= q.expected || !q.size.Fits(q.Limit)

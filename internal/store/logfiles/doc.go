@@ -19,7 +19,7 @@
 // That is NATS's own format. The tests of package jetstream fail if a new version of NATS changes it.
 //
 // The file halley-extent says how far the log has reached, since the blocks cannot show that their first or last ones
-// are gone.
+// are gone. The file halley-blanking exists while expired records are overwritten.
 //
 // # Flaws and holes
 //

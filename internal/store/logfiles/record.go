@@ -13,6 +13,7 @@ import (
 const (
 	prefixSize   = 22 // length, sequence, time, and the length of the subject
 	checksumSize = 8
+	headerEnd    = "\r\n\r\n"
 	minRecord    = prefixSize + checksumSize
 
 	headerBit    = 1 << 31
@@ -62,6 +63,14 @@ func cutChecksum(data []byte, key string) []byte {
 
 // parseRecord returns the record with which data begins, if that is whole.
 func parseRecord(data []byte, checksum hash.Hash64) (r Record, ok bool) {
+	if r, ok = splitRecord(data); !ok {
+		return Record{}, false
+	}
+	return r, recordSum(data, r, checksum) == le.Uint64(r.raw[len(r.raw)-checksumSize:])
+}
+
+// splitRecord is parseRecord without a look at the checksum.
+func splitRecord(data []byte) (r Record, ok bool) {
 	if len(data) < minRecord {
 		return Record{}, false
 	}
@@ -79,7 +88,7 @@ func parseRecord(data []byte, checksum hash.Hash64) (r Record, ok bool) {
 			return Record{}, false
 		}
 	}
-	return r, recordSum(data, r, checksum) == le.Uint64(data[size-checksumSize:])
+	return r, true
 }
 
 // cutHeader splits the body of a record. The checksum leaves out the header's length, so its empty line has to confirm it.
@@ -88,7 +97,7 @@ func cutHeader(body []byte) (header, message []byte, ok bool) {
 		return nil, nil, false
 	}
 	end := 4 + int(le.Uint32(body))
-	return body[4:end], body[end:], bytes.HasSuffix(body[4:end], []byte("\r\n\r\n"))
+	return body[4:end], body[end:], bytes.HasSuffix(body[4:end], []byte(headerEnd))
 }
 
 // walkRecords calls visit with each whole record in data, and its offset. It searches on after damaged bytes.

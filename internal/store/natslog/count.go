@@ -30,7 +30,7 @@ func (l Layout) CountMessages(ctx context.Context, conn *nats.Conn, info *js.Str
 			return counted.Messages, err
 		}
 	}
-	if !HasPacks(info.Config) {
+	if !HasPacks(info.Config) && info.Config.Metadata[ErasedKey] == "" {
 		return min(upTo-q.After, info.State.Msgs), nil
 	}
 	count := uint64(0)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	js "github.com/nats-io/nats.go/jetstream"
@@ -178,6 +179,7 @@ func (all Jumps) Span(info *js.StreamInfo) store.Span {
 		span.Skipped = all.PositionAfter(span.End) - all.PositionOf(span.End)
 	}
 	span.End = all.PositionAfter(span.End)
+	span.Erased, _ = strconv.ParseUint(info.Config.Metadata[ErasedKey], 10, 64) // Usually there has been no erasure.
 	if all.TakesPacks() {
 		span.Stride = pack.Stride
 	}

@@ -24,6 +24,8 @@ const (
 	MovedToKey  = KeyPrefix + "moved-to"
 	// DeferredAgeKey has the limit on age of a log in which nothing expires until a comet has set its own.
 	DeferredAgeKey = KeyPrefix + "restored-age"
+	// ErasedKey has the end of the log at the last erasure.
+	ErasedKey = KeyPrefix + "erased"
 	// DefaultAgeKey is present if the comets have not set a limit on age, and so keep a higher one that they find.
 	DefaultAgeKey = KeyPrefix + "default-age"
 )
@@ -66,7 +68,7 @@ var ErrNoLog = errors.New("the store has no log")
 
 // The errors of closed logs.
 var (
-	ErrRestoring error = ClosedError("the log is closed, because a restore or a move into this store is running or was interrupted")
+	ErrRestoring error = ClosedError("the log is closed, because a restore, an erasure or a move into this store is running or was interrupted")
 	ErrMoving    error = ClosedError("the log is closed, because a move to another store is running or was interrupted")
 	ErrMoved     error = ClosedError(store.ErrMoved.Error())
 )

@@ -37,3 +37,20 @@ type Census struct {
 	// OldComets is how many comets that do not know packs use the stream through it.
 	OldComets int `json:"old_comets"`
 }
+
+// SweepSubject returns where the node of this name takes a [Sweep] as JSON, and answers with [Swept].
+func SweepSubject(node string) string { return "halley-packs.sweep." + node }
+
+// Sweep asks a node to remove all copies of a stream's messages that are not in that stream any more.
+type Sweep struct {
+	Stream string `json:"stream"`
+	// RaftGroup tells the stream from an earlier one of that name. A lone node has none.
+	RaftGroup string `json:"raft_group"`
+}
+
+// Swept says that a node has no such copies, unless it has a fault.
+type Swept struct {
+	// Damaged says that it has removed damaged files that it had set aside.
+	Damaged bool   `json:"damaged"`
+	Fault   string `json:"fault,omitempty"`
+}

@@ -1,0 +1,142 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/readwire"
+)
+
+const (
+	// cacheTime is how long comets take to notice an erasure in a log that is open again, and to drop their copies.
+	cacheTime = 1500 * time.Millisecond
+	// raftMemory is more than the time for which three nodes keep a new message in their Raft log.
+	raftMemory = 10 * time.Minute
+)
+
+// Erased says how an erasure has gone. Its JSON is the command's output.
+type Erased struct {
+	Messages uint64 `json:"erased"`
+	// FilesVerified says that no file of the store, or of the backup, has the messages any more.
+	FilesVerified bool `json:"files_verified"`
+	// DamagedRemoved says that the files were removed which a node had set aside as damaged.
+	DamagedRemoved bool `json:"damaged_removed"`
+}
+
+// EraseInFile replaces a backup by one without the selected messages, unless it has none. With dryRun, it only counts them.
+func EraseInFile(ctx context.Context, path string, s Selection, dryRun bool, progress Progress) (r Erased, err error) {
+	f, err := Open(ctx, path, progress)
+	if err != nil {
+		return r, err
+	}
+	defer f.Close()
+	defer context.AfterFunc(ctx, func() { f.Close() })()
+	if r.Messages, err = f.contents.countSelected(s, !dryRun, progress); err == nil && r.Messages > 0 && !dryRun {
+		_, err = writeFile(path, f.contents.without(s, &r.Messages), progress)
+	}
+	r.FilesVerified = !dryRun
+	return r, err
+}
+
+// Erase is EraseInFile for a store, which may be in use. It first finishes an erasure that was interrupted.
+func Erase(ctx context.Context, address natslog.Address, s Selection, dryRun bool, progress Progress) (r Erased, err error) {
+	l, err := connect(ctx, address, progress)
+	if err != nil {
+		return r, err
+	}
+	defer l.close()
+	if dryRun {
+		r.Messages, _, err = l.countSelected(ctx, s, false)
+		return r, err
+	}
+	if err := l.claimFor(ctx, rand.Text()); err != nil {
+		return r, err
+	}
+	if r.Messages, err = l.finishErasure(ctx); err != nil {
+		return r, err
+	}
+	obstacle, err := l.findObstacleToPacks(ctx)
+	if isOld := obstacle != "" && obstacle != natslog.ErrForeignNATS; isOld { // It would keep its copies of the messages.
+		return r, fmt.Errorf("%w; upgrade that first", obstacle)
+	}
+	selected, info, failure := l.countSelected(ctx, s, true)
+	if err := cmp.Or(err, failure); err != nil {
+		return r, err
+	}
+	if selected > 0 || mayHaveExpiredInRaft(info) {
+		erased, err := l.rewrite(ctx, s)
+		if r.Messages += erased; err != nil {
+			return r, err
+		}
+	}
+	swept := time.Now()
+	if r.FilesVerified = obstacle == ""; r.FilesVerified {
+		r.DamagedRemoved, err = l.sweepNodes(ctx)
+	}
+	if r.Messages > 0 && !address.IsTemporary {
+		sleep.For(ctx, cacheTime-time.Since(swept))
+	}
+	return r, err
+}
+
+// countSelected is [contents.countSelected] for an open log, which it returns too.
+func (l *link) countSelected(ctx context.Context, s Selection, stopAtFirst bool) (selected uint64, info *js.StreamInfo, err error) {
+	accept := func(found *js.StreamInfo) error {
+		info = found
+		return natslog.CheckOpen(found.Config)
+	}
+	_, err = l.copyTo(ctx, accept, func(c contents) (_ Summary, err error) {
+		selected, err = c.countSelected(s, stopAtFirst, l.progress)
+		return Summary{}, err
+	})
+	return selected, info, err
+}
+
+// mayHaveExpiredInRaft reports whether a log drops its messages so early that its Raft log may outlast them.
+func mayHaveExpiredInRaft(info *js.StreamInfo) bool {
+	cfg, state := info.Config, info.State
+	dropsByAge := cfg.MaxAge > 0 && cfg.MaxAge < raftMemory
+	dropsBySize := cfg.MaxBytes > 0 && int64(state.Bytes) > cfg.MaxBytes/2 && info.TimeStamp.Sub(state.FirstTime) < raftMemory
+	return cfg.Replicas > 1 && (dropsByAge || dropsBySize)
+}
+
+// sweepNodes returns when each of Halley's nodes has confirmed that it has nothing of the log but its present messages.
+func (l *link) sweepNodes(ctx context.Context) (hasRemovedDamaged bool, err error) {
+	l.progress("checking the nodes' files", 0, 0)
+	err = l.persist(ctx, func(ctx context.Context) error {
+		info, err := l.askLeader(ctx)
+		if err != nil || info == nil || natslog.CountMissingNodes(info) > 0 {
+			return cmp.Or(err, errNodeMissing)
+		}
+		q := readwire.Sweep{Stream: l.Stream}
+		if info.Config.Replicas > 1 {
+			q.RaftGroup = info.Cluster.RaftGroup
+		}
+		request, _ := json.Marshal(q) // only texts
+		for _, node := range l.nodesOf(info) {
+			var swept readwire.Swept
+			err := natslog.Request(ctx, l.conn, &nats.Msg{Subject: readwire.SweepSubject(node.Name), Data: request}, &swept)
+			if hasRemovedDamaged = hasRemovedDamaged || swept.Damaged; swept.Fault != "" {
+				err = errors.New(swept.Fault)
+			}
+			if err != nil {
+				return fmt.Errorf("the node %s: %w", node.Name, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		err = fmt.Errorf("the log no longer has the messages, but a node's files may, so repeat this command: %w", err)
+	}
+	return hasRemovedDamaged, err
+}
