@@ -9,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // packedKeys are the keys in the last packs of a log that has just been moved or restored into somebody else's NATS. That server
@@ -26,7 +27,15 @@ func (a *recordAppender) learnPackedKeys(ctx context.Context, conn *nats.Conn, i
 	case known != nil && known.view.equals(info.view) && time.Now().Before(known.until):
 		return nil
 	case all.HasPacks() && !all.TakesPacks():
-		if err := a.names.ReadKeys(ctx, conn, info.StreamInfo, &next.Keys, all.LastPack(), answerTimeout); err != nil {
+		read := func(after uint64) (uint64, error) {
+			q := readwire.Request{Filter: a.names.AllSubjects(), After: after, UpTo: all.LastPack(), MaxRecords: natslog.BatchRecords, MaxBytes: natslog.BatchBytes}
+			part, err := a.names.Read(ctx, conn, info.StreamInfo, q, answerTimeout)
+			for _, m := range part.Messages { // NATS itself knows the keys of other records.
+				next.Add(readwire.Record{Sequence: m.Sequence, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Message: m.Data})
+			}
+			return part.Through, err
+		}
+		if err := a.names.ReadKeys(ctx, conn, info.StreamInfo, &next.Keys, all.LastPack(), answerTimeout, read); err != nil {
 			return err
 		}
 	}
@@ -34,18 +43,21 @@ func (a *recordAppender) learnPackedKeys(ctx context.Context, conn *nats.Conn, i
 	return nil
 }
 
-// findPacked returns the positions of the first entries, as far as the packs have their keys.
-func (a *recordAppender) findPacked(entries []store.Entry) (positions []uint64) {
+// findPacked returns the positions of the first entries, as far as the packs have their keys. If they lack the first key, it returns
+// the entries before the first one that they have.
+func (a *recordAppender) findPacked(entries []store.Entry) (positions []uint64, unknown []store.Entry) {
 	known := a.packedKeys.Load()
 	if known.Through() == 0 || !known.view.equals(a.view.Load()) {
-		return nil
+		return nil, entries
 	}
-	for _, e := range entries {
+	for i, e := range entries {
 		place := known.Find(pack.KeyOf(e.Key))
-		if place == 0 {
-			break
+		switch {
+		case place != 0 && len(positions) == i:
+			positions = append(positions, known.view.jumps.PositionAt(place))
+		case place != 0 || len(positions) > 0:
+			return positions, entries[:i]
 		}
-		positions = append(positions, known.view.jumps.PositionAt(place))
 	}
-	return positions
+	return positions, entries
 }

@@ -25,7 +25,7 @@ type recordAppender struct {
 // append may share a batch with other callers. If a batch fails, each caller goes on alone, and the keys of its records keep them
 // from being stored twice.
 func (a *recordAppender) append(ctx context.Context, entries []store.Entry) (positions []uint64, inDoubt int, err error) {
-	if positions = a.findPacked(entries); len(positions) > 0 {
+	if positions, entries = a.findPacked(entries); len(positions) > 0 {
 		return positions, 0, nil
 	}
 	conn, _ := a.connection()
@@ -99,7 +99,7 @@ func (a *recordAppender) appendSingly(ctx context.Context, messages []*nats.Msg,
 			case !sent && errors.Is(err, nats.ErrMaxPayload) && !conn.IsClosed(), natslog.HasCode(err, codeTooLarge):
 				err = fmt.Errorf("%w: %v", store.ErrRefused, err) // and so were earlier attempts, and a batch with it
 			case err == nil:
-				err = a.checkView(ctx, conn, v)
+				err = a.checkViewAt(ctx, conn, v, ack.Sequence)
 			}
 			sent = true
 			return ack, err

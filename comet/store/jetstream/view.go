@@ -22,6 +22,7 @@ type view struct {
 	jumps     natslog.Jumps
 	leader    string
 	maxPack   int
+	end       uint64    // the last sequence number at that time
 	asked     time.Time // when the request for it was sent
 }
 
@@ -34,7 +35,7 @@ func (s *Store) renewView(conn *nats.Conn, info *js.StreamInfo, asked time.Time)
 	cfg := info.Config
 	v = &view{
 		log: cfg.Metadata[natslog.LogKey], jumpsText: cfg.Metadata[natslog.JumpsKey],
-		leader: natslog.LeaderName(conn, info), maxPack: natslog.MaxPack(conn, cfg), asked: asked,
+		leader: natslog.LeaderName(conn, info), maxPack: natslog.MaxPack(conn, cfg), end: info.State.LastSeq, asked: asked,
 	}
 	if known := s.view.Load(); known != nil && known.equals(v) {
 		v.jumps = known.jumps
@@ -47,6 +48,17 @@ func (s *Store) renewView(conn *nats.Conn, info *js.StreamInfo, asked time.Time)
 			return v, nil
 		}
 	}
+}
+
+// checkViewAt is checkView for a sequence number that NATS has confirmed. An operator can delete a log without closing it, and the
+// next one then begins far above it.
+func (s *Store) checkViewAt(ctx context.Context, conn *nats.Conn, v *view, sequence uint64) error {
+	if sequence >= v.end+natslog.PositionMargin {
+		if _, err := s.askLeader(ctx, conn); err != nil {
+			return err
+		}
+	}
+	return s.checkView(ctx, conn, v)
 }
 
 // checkView fails unless a view still holds. It rarely has to ask the store, since Run does that every second.

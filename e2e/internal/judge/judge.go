@@ -23,6 +23,8 @@ type Publish struct {
 	Confirmed   bool
 	Position    uint64 // 0 if the confirmation had none
 	ConfirmedAt time.Time
+	// Erased is set if the operator has erased the message. A callback may have got it before.
+	Erased bool
 }
 
 // Restore is the restore of a backup. It may undo what was not confirmed when the backup began, and owes each subscription a gap.
@@ -63,6 +65,7 @@ const (
 	Lost        Kind = "confirmed, but not kept"
 	Moved       Kind = "kept at another position than confirmed"
 	KeptTwice   Kind = "kept twice"
+	NotErased   Kind = "kept, although erased"
 	Unpublished Kind = "kept, but never published"
 
 	Missed      Kind = "missed"
@@ -145,12 +148,14 @@ func (c *checker) checkLog() {
 		switch p, published := c.Publishes[r.ID]; {
 		case !published:
 			c.report(where, Unpublished, r.ID)
+		case p.Erased:
+			c.report(where, NotErased, r.ID)
 		case p.Position != 0 && p.Position != r.Position && !c.isConfirmationVoid(r.ID):
 			c.report(where, Moved, r.ID)
 		}
 	}
 	for id, p := range c.Publishes {
-		if _, kept := c.kept[id]; p.Confirmed && !kept && !c.isConfirmationVoid(id) {
+		if _, kept := c.kept[id]; p.Confirmed && !p.Erased && !kept && !c.isConfirmationVoid(id) {
 			c.report(where, Lost, id)
 		}
 	}
@@ -171,7 +176,7 @@ func (c *checker) checkMessages(callback Callback) {
 			continue
 		}
 		switch r := c.kept[e.ID]; {
-		case c.mayBeUndone(e.ID):
+		case c.mayBeUndone(e.ID), c.Publishes[e.ID].Erased:
 		case r.Channel != e.Channel || !callback.isOwed(r):
 			c.report(callback.Name, NotOwed, e.ID)
 		case got[e.ID]:

@@ -140,12 +140,16 @@ func (s site) fill(n int, change ...func(*jetstream.Config)) *jetstream.Store {
 	for i := range n {
 		entries = append(entries, entry(i))
 	}
+	appendAll(s.T, c, entries)
+	return c
+}
+
+func appendAll(t *testing.T, c store.Batcher, entries []store.Entry) {
 	for len(entries) > 0 {
-		positions, _, err := c.AppendBatch(s.Context(), entries)
-		mustDo(s, err)
+		positions, _, err := c.AppendBatch(t.Context(), entries)
+		mustDo(t, err)
 		entries = entries[len(positions):]
 	}
-	return c
 }
 
 func entry(i int) store.Entry {

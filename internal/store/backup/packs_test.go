@@ -53,6 +53,24 @@ func TestMovesPackAndUnpackALog(t *testing.T) {
 	again.mustContinue(all, 40, 22)
 }
 
+func TestKeyInAPackCountsInTheMiddleOfAList(t *testing.T) {
+	t.Parallel()
+	packed, foreign := newNode(t), newNATS(t, &server.Options{})
+	packed.fill(3)
+	must(Move(t.Context(), packed.Address, foreign.Address, "there", noProgress))
+	cfg := foreign.info().Config
+	cfg.AllowAtomicPublish = true // A comet would need a second for that.
+	mustDo(t, foreign.alter(cfg))
+	c, list := foreign.fill(0), []store.Entry{entry(3), entry(1)}
+	for i := range 10 {
+		list = append(list, entry(4+i))
+	}
+	appendAll(t, c, list)
+	if got := len(foreign.records()); got != 14 {
+		t.Errorf("got %d messages, want 14", got)
+	}
+}
+
 func TestMoveDoesNotPackUnderACometOfTheFormerRelease(t *testing.T) {
 	t.Parallel()
 	from, to := newUnpackedNode(t), newNode(t)

@@ -192,8 +192,8 @@ func TestSecondCommandIsRefusedWhileOneRuns(t *testing.T) {
 	s.fill(10)
 	want, f := s.records(), s.save()
 	_, err := restore(t.Context(), f, s.Address, true, at("closing the store", func() {
-		mustFail(t, s.restore(f, true), "another restore or move is using the store; nothing was changed")
-		mustFail(t, s.moveTo(newNode(t)), "another restore or move")
+		mustFail(t, s.restore(f, true), "another restore, move or erasure is using the store; nothing was changed")
+		mustFail(t, s.moveTo(newNode(t)), "another restore, move or erasure")
 	}))
 	mustDo(t, err)
 	s.mustHave(want)

@@ -70,7 +70,7 @@ func (ps *packers) answerAppends(ctx context.Context, conn *nats.Conn, node stri
 		defer ps.mu.Unlock()
 		p := ps.byStream[r.stream]
 		if p == nil {
-			p = newPacker(ctx, conn, natslog.LayoutOf(strings.TrimPrefix(r.stream, natslog.StreamPrefix)))
+			p = newPacker(ctx, conn, logs, natslog.LayoutOf(strings.TrimPrefix(r.stream, natslog.StreamPrefix)))
 			ps.byStream[r.stream] = p
 		}
 		p.queue.Add(r)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/gather"
+	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/store/readwire"
@@ -37,6 +38,7 @@ var errOtherLog = errors.New("the log has been replaced")
 type packer struct {
 	natslog.Layout
 	conn  *nats.Conn
+	logs  *logSet
 	queue gather.Queue[*appendRequest]
 
 	mu sync.Mutex // held during a write
@@ -47,8 +49,8 @@ type packer struct {
 	paced  time.Time // the time that the positions have reached
 }
 
-func newPacker(ctx context.Context, conn *nats.Conn, names natslog.Layout) *packer {
-	p := &packer{Layout: names, conn: conn}
+func newPacker(ctx context.Context, conn *nats.Conn, logs *logSet, names natslog.Layout) *packer {
+	p := &packer{Layout: names, conn: conn, logs: logs}
 	p.queue.Limit = gather.Size{Messages: natslog.MaxBatchRecords, Bytes: natslog.MaxBatchBytes}
 	p.queue.Write = func(group []*appendRequest) func() {
 		responses := p.append(ctx, group)
@@ -103,10 +105,24 @@ func (p *packer) catchUp(ctx context.Context) error {
 		p.keys = natslog.Keys{}
 	}
 	p.config, p.asked = info.Config, asked
-	if err := p.ReadKeys(ctx, p.conn, &info, &p.keys, span.End, answerTimeout); err != nil || natslog.IsFresh(asked) {
+	read := func(after uint64) (uint64, error) { return p.readFiles(after, span.End) }
+	if err := p.ReadKeys(ctx, p.conn, &info, &p.keys, span.End, answerTimeout, read); err != nil || natslog.IsFresh(asked) {
 		return err
 	}
 	return errors.New("the node has only just read the log's keys") // The log may have been replaced meanwhile.
+}
+
+// readFiles notes the keys of some records in this node's files, and returns how far it has come.
+func (p *packer) readFiles(after, upTo uint64) (through uint64, err error) {
+	all, err := p.logs.list() // A restore may just have replaced the log.
+	if all[p.Stream] == nil {
+		return 0, cmp.Or(err, errNoSuchLog)
+	}
+	progress, err := all[p.Stream].Read(p.AllSubjects(), after, upTo, func(r logfiles.Record) bool {
+		p.keys.Add(readwire.Record{Sequence: r.Sequence, Time: r.Time, Subject: r.Subject, Header: r.Header, Message: r.Message})
+		return true
+	})
+	return progress.Through, err
 }
 
 // packNew returns the packs for the entries whose keys are new, in their order.
@@ -149,7 +165,7 @@ func (p *packer) write(ctx context.Context, packs [][]byte) error {
 			return err
 		}
 		for _, data := range packs[:n] {
-			p.keys.AddPack(p.keys.Through()+1, time.Now(), data)
+			p.keys.Add(readwire.Record{Sequence: p.keys.Through() + 1, Time: time.Now().UnixNano(), Subject: []byte(pack.Token), Message: data})
 		}
 		packs = packs[n:]
 	}

@@ -2,7 +2,8 @@
 //
 // A [Queue] passes all that waits to one write. Callers that were answered together tend to come back together, and would settle
 // into two groups that take turns. So the next write waits for them: at most as long as the last write took, and at most
-// [MaxWait]. But callers that come at their own pace would wait in vain, so nobody waits while there are only a few messages.
+// [MaxWait]. But callers that come at their own pace would wait in vain, so nobody waits while there are only a few messages, nor
+// for some time after a wait in which most callers have stayed away.
 //
 // A queue has a goroutine for each write that is under way. Its lock is a leaf.
 package gather
@@ -18,6 +19,8 @@ const (
 	MaxWait = 2 * time.Millisecond
 	// crowd is the number of messages from which sharing a write pays for the waiting.
 	crowd = 4
+	// unwaitedWrites is how many writes do not wait after a wait that was in vain.
+	unwaitedWrites = 16
 )
 
 // Size is that of some messages.
@@ -52,6 +55,8 @@ type Queue[C Call] struct {
 	writers  int
 	underWay struct{ calls, messages int }
 	expected int           // so many calls are likely to come, or 0 if the last write had no crowd
+	answered int           // so many of them had to come back first
+	unwaited int           // so many further writes do not wait
 	until    time.Time     // when to stop waiting for them
 	complete chan struct{} // nil unless a writer waits for them
 }
@@ -89,8 +94,9 @@ func (q *Queue[C]) run() {
 		now := time.Now()
 		q.mu.Lock()
 		if q.expected = 0; q.isCrowdedLocked() {
-			q.expected, q.until = q.underWay.calls+len(q.waiting), now.Add(min(now.Sub(began), MaxWait))
+			q.expected, q.answered, q.until = q.underWay.calls+len(q.waiting), q.underWay.calls, now.Add(min(now.Sub(began), MaxWait))
 		}
+		q.unwaited = max(0, q.unwaited-1)
 		q.underWay.calls, q.underWay.messages = q.underWay.calls-len(group), q.underWay.messages-messages
 		q.mu.Unlock()
 		answer()
@@ -128,7 +134,7 @@ func (q *Queue[C]) take() (group []C, messages int) {
 // awaitCallersLocked releases the lock meanwhile.
 func (q *Queue[C]) awaitCallersLocked() {
 	wait := time.Until(q.until)
-	if wait <= 0 {
+	if wait <= 0 || q.unwaited > 0 {
 		return
 	}
 	complete, late := make(chan struct{}), time.NewTimer(wait)
@@ -140,5 +146,8 @@ func (q *Queue[C]) awaitCallersLocked() {
 	case <-late.C:
 	}
 	q.mu.Lock()
+	if isInVain := q.complete != nil && 2*(q.expected-len(q.waiting)) > q.answered; isInVain {
+		q.unwaited = unwaitedWrites
+	}
 	q.complete = nil
 }

@@ -113,6 +113,23 @@ func TestSecondCallerWaitsForAtMostTheLimits(t *testing.T) {
 	}
 }
 
+func TestCallersWhoDoNotComeBackAreRarelyWaitedFor(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		const writeTime, writes = 20 * time.Millisecond, 100
+		d := newDisk(writeTime)
+		var callers sync.WaitGroup
+		for range writes * writeTime / time.Millisecond {
+			callers.Go(func() { d.write(1) })
+			time.Sleep(time.Millisecond)
+		}
+		callers.Wait()
+		if len(d.groups) < writes { // With a wait before each, there would be 92.
+			t.Errorf("got %d writes, want %d", len(d.groups), writes)
+		}
+	})
+}
+
 func TestGroupsKeepToTheLimitAndDropAbandonedCalls(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

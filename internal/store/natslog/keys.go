@@ -21,8 +21,9 @@ type Keys struct {
 }
 
 type keyedRecord struct {
-	time time.Time
-	keys []pack.Key
+	sequence uint64
+	time     time.Time
+	keys     []pack.Key
 }
 
 // Through returns the sequence number up to which the keys are known.
@@ -31,29 +32,25 @@ func (k *Keys) Through() uint64 { return k.through }
 // Find returns the place of the message with a key, or 0.
 func (k *Keys) Find(key pack.Key) pack.Place { return k.places[key] }
 
-// AddPack notes the keys of the next record.
-func (k *Keys) AddPack(sequence uint64, at time.Time, data []byte) {
-	r := keyedRecord{at, make([]pack.Key, 0, pack.Len(data))}
-	for following, e := range pack.Entries(data) {
-		k.add(&r, e.Key, pack.PlaceOf(sequence, following))
+// Add notes the keys of the next record.
+func (k *Keys) Add(record readwire.Record) {
+	r := keyedRecord{sequence: record.Sequence, time: time.Unix(0, record.Time)}
+	if _, isPack := pack.CutToken(record.Subject); isPack {
+		r.keys = make([]pack.Key, 0, pack.Len(record.Message))
+		for following, e := range pack.Entries(record.Message) {
+			k.add(&r, e.Key, following)
+		}
+	} else if key, _ := base64.RawURLEncoding.DecodeString(Message{stored: string(record.Header)}.Field(js.MsgIDHeader)); len(key) >= len(pack.Key{}) {
+		k.add(&r, pack.Key(key), 0)
 	}
-	k.through, k.records = sequence, append(k.records, r)
+	k.through, k.records = r.sequence, append(k.records, r)
 }
 
-// addSingle is AddPack for any other record.
-func (k *Keys) addSingle(m Message) {
-	if key, _ := base64.RawURLEncoding.DecodeString(m.Field(js.MsgIDHeader)); len(key) >= len(pack.Key{}) {
-		r := keyedRecord{time: m.Time}
-		k.add(&r, pack.Key(key), pack.PlaceOf(m.Sequence, 0))
-		k.records = append(k.records, r)
-	}
-}
-
-func (k *Keys) add(r *keyedRecord, key pack.Key, place pack.Place) {
+func (k *Keys) add(r *keyedRecord, key pack.Key, following int) {
 	if k.places == nil {
 		k.places = map[pack.Key]pack.Place{}
 	}
-	k.places[key], r.keys = place, append(r.keys, key)
+	k.places[key], r.keys = pack.PlaceOf(r.sequence, following), append(r.keys, key)
 }
 
 // Expire forgets the keys that no longer count in a log with this limit on age, which may be 0.
@@ -61,7 +58,9 @@ func (k *Keys) Expire(maxAge time.Duration) {
 	oldest := time.Now().Add(-min(DuplicateWindow, cmp.Or(maxAge, DuplicateWindow)))
 	for ; len(k.records) > 0 && k.records[0].time.Before(oldest); k.records = k.records[1:] {
 		for _, key := range k.records[0].keys {
-			delete(k.places, key)
+			if sequence, _ := k.places[key].Split(); sequence == k.records[0].sequence { // Otherwise it has been stored again since.
+				delete(k.places, key)
+			}
 		}
 		k.records[0] = keyedRecord{}
 	}
@@ -70,9 +69,11 @@ func (k *Keys) Expire(maxAge time.Duration) {
 	}
 }
 
-// ReadKeys adds the keys that still count, up to a sequence number that the leader has reached in info. It waits so long for
-// each message of the store. After an error, a further call goes on.
-func (l Layout) ReadKeys(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, k *Keys, upTo uint64, wait time.Duration) error {
+// ReadKeys learns the keys that still count, up to a sequence number that the leader has reached in info. It waits so long for
+// the leader. read adds some records after a sequence number to k, and returns how far it has come. After an error, a further call goes on.
+func (l Layout) ReadKeys(
+	ctx context.Context, conn *nats.Conn, info *js.StreamInfo, k *Keys, upTo uint64, wait time.Duration, read func(after uint64) (uint64, error),
+) error {
 	if k.through >= upTo {
 		return nil
 	}
@@ -86,19 +87,12 @@ func (l Layout) ReadKeys(ctx context.Context, conn *nats.Conn, info *js.StreamIn
 		first = upTo + 1
 	}
 	for k.through = max(k.through, first-1); k.through < upTo; {
-		q := readwire.Request{Filter: l.AllSubjects(), After: k.through, UpTo: upTo, MaxRecords: BatchRecords * pack.Stride, MaxBytes: BatchBytes}
-		part, err := l.Read(ctx, conn, info, q, wait)
-		if err != nil {
-			return err
+		after := k.through
+		through, err := read(after)
+		if err != nil || through <= after {
+			return cmp.Or(err, ErrLagging)
 		}
-		for _, m := range part.Messages {
-			if l.IsPack(m) {
-				k.AddPack(m.Sequence, m.Time, m.Data)
-			} else {
-				k.addSingle(m)
-			}
-		}
-		k.through = part.Through
+		k.through = through
 	}
 	return nil
 }

@@ -5,7 +5,23 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/store/pack"
+	"github.com/halleycomet/halley/internal/store/readwire"
 )
+
+func packWithKey(sequence uint64, age time.Duration, key string) readwire.Record {
+	data := pack.Append(nil, pack.KeyOf(key), "a", "", "", nil)
+	return readwire.Record{Sequence: sequence, Time: time.Now().Add(-age).UnixNano(), Subject: []byte(pack.Token), Message: data}
+}
+
+func TestKeyThatWasStoredAgainOutlastsItsFirstRecord(t *testing.T) {
+	t.Parallel()
+	var k Keys
+	k.Add(packWithKey(1, time.Hour, "k"))
+	k.Add(packWithKey(2, 0, "k"))
+	if k.Expire(0); k.Find(pack.KeyOf("k")) != pack.PlaceOf(2, 0) {
+		t.Error("the key is forgotten")
+	}
+}
 
 func TestKeysCountForTheWindowOrTheRetention(t *testing.T) {
 	t.Parallel()
@@ -13,7 +29,7 @@ func TestKeysCountForTheWindowOrTheRetention(t *testing.T) {
 		var k Keys
 		ages := []time.Duration{DuplicateWindow + time.Second, 90 * time.Second, 30 * time.Second}
 		for i, age := range ages {
-			k.AddPack(uint64(i+1), time.Now().Add(-age), pack.Append(nil, pack.KeyOf(age.String()), "a", "", "", nil))
+			k.Add(packWithKey(uint64(i+1), age, age.String()))
 		}
 		k.Expire(maxAge)
 		for i, age := range ages {

@@ -1,0 +1,249 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+// planted is a log in which the messages 1, 3 and 5 of seven are to be erased, each for another reason.
+type planted struct {
+	comet     *jetstream.Store
+	entries   []store.Entry
+	all, kept []store.Record
+	selection Selection
+	traces    []string // No file may have these afterwards.
+}
+
+func (s site) plant() (p planted) {
+	p.comet = s.fill(0)
+	for i := range 7 {
+		p.entries = append(p.entries, entry(i))
+	}
+	p.entries[1].Record.User, p.entries[3].Record.Channel = "secret-sender|ö", "/a/secret-room/x.y"
+	appendAll(s.T, p.comet, p.entries)
+	p.all, p.traces = s.records(), []string{"secret-sender", "secret-room"}
+	for i, r := range p.all {
+		if key := sha256.Sum256([]byte(p.entries[i].Key)); i%2 == 1 {
+			p.traces = append(p.traces, string(r.Message), string(key[:16]), base64.RawURLEncoding.EncodeToString(key[:18]))
+		} else {
+			p.kept = append(p.kept, r)
+		}
+	}
+	p.selection = Selection{Users: []string{"secret-sender|ö"}, Channels: []string{"/a/secret-room/*"}, Positions: []uint64{p.all[5].Position}}
+	return p
+}
+
+func (s site) erase(selection Selection) Erased {
+	s.Helper()
+	r, err := Erase(s.Context(), s.Address, selection, false, noProgress)
+	mustDo(s, err)
+	return r
+}
+
+func (s site) mustLack(texts ...string) {
+	s.Helper()
+	for _, text := range texts {
+		if files := storetest.FilesWith(s.dir, text); files != nil {
+			s.Errorf("%q is in %q", text, files)
+		}
+	}
+}
+
+// settingsOf returns what an erasure must not change of a log's configuration.
+func settingsOf(info *js.StreamInfo) js.StreamConfig {
+	info.Config.FirstSeq = 0
+	delete(info.Config.Metadata, natslog.ErasedKey)
+	delete(info.Config.Metadata, natslog.WishesKey)
+	return info.Config
+}
+
+func TestErasureLeavesEverythingElse(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) site{
+		"packed": newNode, "unpacked": newUnpackedNode, "a user's NATS": func(t *testing.T) site { return newNATS(t, &server.Options{}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t)
+			p := s.plant()
+			before, follower := s.info(), storetest.Follow(t, p.comet, p.all[6].Position, nil)
+			if r := must(Erase(t.Context(), s.Address, p.selection, true, noProgress)); r != (Erased{Messages: 3}) || len(s.records()) != 7 {
+				t.Fatalf("a dry run gives %+v", r)
+			}
+			var during store.Record
+			var publisher sync.WaitGroup
+			r := must(Erase(t.Context(), s.Address, p.selection, false, at("copying", func() {
+				publisher.Go(func() { during = storetest.Append(t, p.comet, "/a/x", "while the log is closed") })
+			})))
+			publisher.Wait()
+			if want := (Erased{Messages: 3, FilesVerified: s.dir != ""}); r != want {
+				t.Errorf("got %+v, want %+v", r, want)
+			}
+			if s.dir != "" {
+				s.mustLack(p.traces...)
+			}
+			if got, want := settingsOf(s.info()), settingsOf(before); !reflect.DeepEqual(got, want) {
+				t.Errorf("got the settings %+v, want %+v", got, want)
+			}
+			if position := must(p.comet.Append(t.Context(), p.entries[2].Key, p.entries[2].Record)); position != p.all[2].Position {
+				t.Errorf("a repeat got the position %d, want %d", position, p.all[2].Position)
+			}
+			followed := follower.Wait(t, 1)
+			storetest.Same(t, "Follow", followed, []store.Record{during})
+			s.mustHave(append(p.kept, followed...))
+			storetest.Same(t, "after an erased message", storetest.Follow(t, p.comet, p.all[3].Position, nil).Wait(t, 3), append(p.kept[2:], during))
+			if n := must(s.link().countMessages(t.Context(), s.info())); n != 5 || s.save().Messages != 5 || storetest.Span(t, p.comet).Erased != p.all[6].Position {
+				t.Errorf("got %d messages, and %+v", n, storetest.Span(t, p.comet))
+			}
+		})
+	}
+}
+
+func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"copying", "loading", "loaded"} {
+		t.Run(step, func(t *testing.T) {
+			t.Parallel()
+			s := newNode(t)
+			p, f := s.plant(), s.save()
+			var killed sync.WaitGroup
+			killed.Go(func() {
+				_, err := Erase(t.Context(), s.Address, p.selection, false, func(now string, _, _ uint64) {
+					if now == step || now == "loading" {
+						runtime.Goexit()
+					}
+				})
+				t.Errorf("the command has ended with %v", err)
+			})
+			killed.Wait()
+			if l := s.link(); step == "loaded" { // The next command is killed when it has deleted the guard.
+				saved, _, err := l.findSaved(t.Context())
+				mustDo(t, err)
+				l.erasedMaxAge = saved.Config.MaxAge.String()
+				must(l.load(t.Context(), must(l.savedContents(t.Context(), saved)), vacancy{template: saved.Config}))
+				mustDo(t, l.delete(t.Context(), l.helperStream()))
+			}
+			_, err := MarkRestored(t.Context(), s.Address, true, noProgress)
+			mustFail(t, err, "repeat comet store-erase")
+			if s.restore(f, false) == nil {
+				t.Fatal("a restore has replaced the log without --replace")
+			}
+			s.erase(p.selection)
+			s.mustHave(p.kept)
+			s.mustLack(p.traces...)
+			if age := s.info().Config.MaxAge; age != jetstream.DefaultMaxAge {
+				t.Errorf("got the limit %v", age)
+			}
+		})
+	}
+}
+
+func TestInterruptedErasureOpensTheLogAgain(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p := s.plant()
+	ctx, interrupt := context.WithCancel(t.Context())
+	_, err := Erase(ctx, s.Address, p.selection, false, at("copying", interrupt))
+	mustFail(t, err, "nothing was changed")
+	s.mustHave(p.all)
+}
+
+func TestErasureKeepsAMessageThatCameAfterTheClosing(t *testing.T) {
+	t.Parallel()
+	s := newUnpackedNode(t)
+	p, l := s.plant(), s.link()
+	must(Erase(t.Context(), s.Address, p.selection, false, at("copying", func() {
+		must(l.conn.Request(s.info().Config.Subjects[0], []byte("late"), storetest.Patience))
+	})))
+	if got := s.records(); len(got) != 5 || string(got[4].Message) != "late" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestErasureWithoutAMatchRemovesOldCopiesAndClosesNothing(t *testing.T) {
+	t.Parallel()
+	s := newUnpackedNode(t)
+	small := func(c *jetstream.Config) { c.MaxBytes = 64 << 10 }
+	s.fill(600, small)
+	first := s.records()[0]
+	dropped, report := fmt.Sprint("message-", 599-len(s.records()), "-"), filepath.Join(s.dir, "damaged", "then", "report.txt")
+	mustDo(t, os.MkdirAll(filepath.Join(filepath.Dir(report), "halley-default"), 0o700))
+	mustDo(t, os.WriteFile(filepath.Join(filepath.Dir(report), "halley-default", "1.blk"), []byte("set aside"), 0o600))
+	mustDo(t, os.WriteFile(report, nil, 0o600))
+	if storetest.FilesWith(s.dir, dropped) == nil {
+		t.Fatalf("NATS has deleted %q by itself", dropped)
+	}
+	closes := at("closing the store", func() { t.Error("the log is closed") })
+	if r := must(Erase(t.Context(), s.Address, Selection{Users: []string{"nobody"}}, false, closes)); r != (Erased{FilesVerified: true, DamagedRemoved: true}) {
+		t.Errorf("got %+v", r)
+	}
+	s.mustLack(dropped, "set aside")
+	must(os.Stat(report))
+	storetest.Same(t, "the oldest message", s.records()[:1], []store.Record{first})
+}
+
+func TestErasureIsRefusedUnderACometOfTheFormerRelease(t *testing.T) {
+	t.Parallel()
+	s := newUnpackedNode(t)
+	p := s.plant()
+	s.oldComet()
+	_, err := Erase(t.Context(), s.Address, p.selection, false, noProgress)
+	mustFail(t, err, "a comet of release 0.10.0 uses the log; upgrade that first")
+}
+
+func TestErasureInABackup(t *testing.T) {
+	t.Parallel()
+	s, to := newNode(t), newNode(t)
+	p, path := s.plant(), s.save().path
+	whole := must(os.ReadFile(path))
+	if r := must(EraseInFile(t.Context(), path, p.selection, true, noProgress)); r.Messages != 3 || !slices.Equal(must(os.ReadFile(path)), whole) {
+		t.Errorf("a dry run gives %+v, or has changed the file", r)
+	}
+	if r := must(EraseInFile(t.Context(), path, p.selection, false, noProgress)); r.Messages != 3 || len(must(os.ReadDir(filepath.Dir(path)))) != 1 {
+		t.Errorf("got %+v, or a further file", r)
+	}
+	f := must(Open(t.Context(), path, noProgress))
+	defer f.Close()
+	mustDo(t, to.restore(f, false))
+	to.mustHave(p.kept)
+	to.mustLack(p.traces...)
+}
+
+func TestExpiredMessageLeavesTheDiskOfAQuietLog(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	c := s.fill(1, func(c *jetstream.Config) { c.MaxAge = 2 * time.Second })
+	var last store.Record
+	for i, pace := 0, time.Tick(100*time.Millisecond); storetest.FilesWith(s.dir, "message-0-") != nil; i++ {
+		if last = storetest.Append(t, c, "/a/x", fmt.Sprint(i)); i > 200 {
+			t.Fatal("the message stays on the disk")
+		}
+		<-pace
+	}
+	if all := s.records(); len(all) == 0 || all[0].Channel == "" || all[len(all)-1].Position != last.Position {
+		t.Errorf("got %+v", all)
+	}
+	s.stop()
+	s = nodeOn(t, s.dir)
+	if _, err := os.Stat(filepath.Join(s.dir, "damaged")); err == nil || slices.ContainsFunc(s.records(), func(r store.Record) bool { return r.Channel == "" }) {
+		t.Error("the node has found damage")
+	}
+}
