@@ -2,10 +2,15 @@ package strictdns
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"strconv"
 	"time"
+
+	"golang.org/x/sync/singleflight"
 )
 
 const (
@@ -42,44 +47,88 @@ func (r *Resolver) dial(ctx context.Context, d *net.Dialer, network, address str
 		ctx, cancel = context.WithTimeout(ctx, d.Timeout)
 		defer cancel()
 	}
-	ips, err := r.addressesOf(ctx, host)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	dial := func(ctx context.Context, ips []net.IPAddr) (net.Conn, error) {
+		return DialAddresses(ctx, WithPort(ips, uint16(port)), func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+			return d.DialContext(ctx, network, to.String())
+		})
 	}
-	return DialAddresses(ctx, WithPort(ips, uint16(port)), func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-		return d.DialContext(ctx, network, to.String())
-	})
-}
-
-// addressesOf looks a name up, and returns its last addresses if a query fails or is slow. A slow lookup goes on, and its
-// result serves the dials that come later.
-func (r *Resolver) addressesOf(ctx context.Context, host string) ([]net.IPAddr, error) {
-	q := question{"ip", host}
-	known := r.recall(q).addresses
-	done := r.lookups.DoChan(host, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LookupTimeout)
-		defer cancel()
-		ips, err := r.LookupIPAddr(ctx, host)
-		if !HasFailedQuery(err) {
-			r.remember(q, func(m *memory) { m.addresses = ips })
-		}
-		return ips, err
-	})
+	last := r.recall(question{"ip", host}).addresses
+	lookup := r.lookups.DoChan(host, func() (any, error) { return r.updateAddresses(context.WithoutCancel(ctx), host) })
 	var impatient <-chan time.Time
-	if len(known) > 0 {
+	if len(last) > 0 {
 		impatient = time.After(lookupPatience)
 	}
 	select {
-	case result := <-done:
-		if len(known) > 0 && HasFailedQuery(result.Err) {
-			return known, nil
+	case result := <-lookup:
+		if err = result.Err; err == nil {
+			return dial(ctx, result.Val.([]net.IPAddr))
 		}
-		return result.Val.([]net.IPAddr), result.Err
 	case <-impatient:
-		return known, nil
+		return dialDuringLookup(ctx, last, lookup, dial)
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		err = ctx.Err()
 	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+}
+
+// dialDuringLookup dials a name's last addresses. Unless they accept first, it turns to those of the slow lookup, if they differ.
+func dialDuringLookup(
+	ctx context.Context, last []net.IPAddr, lookup <-chan singleflight.Result, dial func(context.Context, []net.IPAddr) (net.Conn, error),
+) (net.Conn, error) {
+	untilMoved, stop := context.WithCancel(ctx)
+	defer stop()
+	moved := make(chan []net.IPAddr, 1)
+	go func() {
+		defer close(moved)
+		select {
+		case result := <-lookup:
+			isNew := func(ip net.IPAddr) bool {
+				return !slices.ContainsFunc(last, func(old net.IPAddr) bool { return old.IP.Equal(ip.IP) })
+			}
+			if ips := result.Val.([]net.IPAddr); slices.ContainsFunc(ips, isNew) {
+				moved <- ips
+				stop()
+			}
+		case <-untilMoved.Done():
+		}
+	}()
+	conn, err := dial(untilMoved, last)
+	if _, isUnreachable := errors.AsType[*os.SyscallError](err); isUnreachable || (err != nil && untilMoved.Err() != nil) {
+		if ips := <-moved; ips != nil {
+			return dial(ctx, ips)
+		}
+	}
+	return conn, err
+}
+
+// updateAddresses looks a name up for its dials, and remembers the result. If a query fails, the last addresses stand in for it.
+func (r *Resolver) updateAddresses(ctx context.Context, host string) ([]net.IPAddr, error) {
+	q := question{"ip", host}
+	ips, err := lookUpInTime(ctx, r.LookupIPAddr, host)
+	if known := r.recall(q); HasFailedQuery(err) && len(known.addresses) > 0 {
+		// The other query may still work, and show that the host has moved. The full name leads to no stranger.
+		partial, _ := lookUpInTime(ctx, r.base().LookupIPAddr, known.fullName)
+		ips, err = withMissingFamily(partial, known.addresses), nil
+	}
+	r.remember(q, func(m *memory) { m.addresses = ips })
+	return ips, err
+}
+
+func lookUpInTime(ctx context.Context, ask func(context.Context, string) ([]net.IPAddr, error), name string) ([]net.IPAddr, error) {
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	defer cancel()
+	return ask(ctx, name)
+}
+
+// withMissingFamily completes a partial answer with the last addresses of each IP family that it lacks.
+func withMissingFamily(partial, last []net.IPAddr) []net.IPAddr {
+	all := slices.Clone(partial)
+	for _, old := range last {
+		if !slices.ContainsFunc(partial, func(ip net.IPAddr) bool { return (ip.IP.To4() == nil) == (old.IP.To4() == nil) }) {
+			all = append(all, old)
+		}
+	}
+	return all
 }
 
 // WithPort returns the results of a lookup as addresses to dial.

@@ -11,7 +11,7 @@
 //     over, because the name may have been missing there only at first.
 //   - Once it has found the name without a failed query, each lookup with a failed query is an error. Until then it returns
 //     partial answers, because at some sites one query always fails. Its caller needs the result of an earlier lookup to stand in.
-//   - [Dial] does that by itself: after a failed query, it dials the name's last addresses.
+//   - [Dial] does that by itself: the name's last addresses stand in for a query that fails or is slow. It still follows a host that has moved.
 //
 // A query has failed if it ends in a timeout, a network error or SERVFAIL. Go takes REFUSED for an answer. The C library's
 // resolver, which the released programs do not use, hides such failures. The hosts file comes before all search domains.
@@ -19,7 +19,7 @@
 // # Goroutines and locks
 //
 // The lookup of a name that may have a partial answer has a second goroutine, which is cancelled when the lookup returns.
-// So has the dial of a name with both kinds of address. The lookup of a dial may outlive it, by at most [LookupTimeout].
+// So has a dial whose name has both kinds of address, or a slow lookup. That lookup may outlive it, by at most twice [LookupTimeout].
 // Resolver.mu guards the remembered names.
 package strictdns
 
