@@ -22,11 +22,11 @@ func (p Policy) AllowsCookies(h *fasthttp.RequestHeader, secure bool) bool {
 	// The same host is not yet the same origin: whoever is on a user's network can forge the site's http pages, and a
 	// proxy may have replaced the Host.
 	site := string(h.Peek("Sec-Fetch-Site"))
-	return (site == "" || site == "same-origin") && (!usesHTTPS(h, secure) || strings.HasPrefix(origin, "https://"))
+	return (site == "" || site == "same-origin") && (!UsesHTTPS(h, secure) || strings.HasPrefix(origin, "https://"))
 }
 
-// usesHTTPS reports whether the client uses HTTPS. It believes any proxy, because the result affects only that client's own cookies.
-func usesHTTPS(h *fasthttp.RequestHeader, overTLS bool) bool {
+// UsesHTTPS reports whether the client uses HTTPS. It believes any proxy, because the result affects only that client's own cookies.
+func UsesHTTPS(h *fasthttp.RequestHeader, overTLS bool) bool {
 	if proto := h.Peek("X-Forwarded-Proto"); len(proto) > 0 {
 		return strings.HasPrefix(string(proto), "https") || strings.HasPrefix(string(proto), "wss")
 	}
@@ -56,7 +56,7 @@ func MayBeThirdParty(h *fasthttp.RequestHeader) bool {
 // AllowsCrossSiteCookie reports whether the response may set c in the form of [CrossSiteCookie]. An operator's own SameSite
 // always applies, and an operator's Secure says that clients use HTTPS.
 func AllowsCrossSiteCookie(c *bayeux.Cookie, h *fasthttp.RequestHeader, overTLS bool) bool {
-	return c.SameSite == "" && (c.Secure || usesHTTPS(h, overTLS))
+	return c.SameSite == "" && (c.Secure || UsesHTTPS(h, overTLS))
 }
 
 // NeedsCrossSiteCookie reports whether the response must set c in the form of [CrossSiteCookie], because the browser would
