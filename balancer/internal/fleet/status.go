@@ -81,7 +81,7 @@ func (c *Comet) currentCause() lifecycle.Cause {
 
 var findings = map[grade]string{
 	gradeServing:  "It still seems to serve users.",
-	gradeUnproven: "No user has shown whether it works.",
+	gradeUnproven: "No user has lately shown whether it works.",
 	gradeErrors:   "Its users get errors.",
 	gradeSilent:   "It does not respond.",
 	gradeNoBayeux: "It has not replied in Bayeux, so it counts as a maintenance page.",
@@ -97,6 +97,8 @@ func (c *Comet) finding(s *Snapshot) string {
 		return "Its application requests get errors, but its Bayeux endpoint replies."
 	case a.isAvoided && !a.failsChecks: // the reason says it all
 		return ""
+	case a.grades[workSession] == gradeUnproven && c.traffic[KindAppRequest].isServed():
+		return "It serves application requests, but no user has lately shown whether its Bayeux endpoint works."
 	}
 	return findings[a.grades[workSession]]
 }
