@@ -46,8 +46,8 @@ func runCommand(t *testing.T, args ...string) (seconds, memory float64) {
 	return time.Since(began).Seconds(), memory / 1024
 }
 
-// fillLog appends messages of 200 bytes on 50 channels.
-func fillLog(t *testing.T, nodes []*node, messages int) []*node {
+// fillWithOrders appends messages of 200 bytes on 50 channels.
+func fillWithOrders(t *testing.T, nodes []*node, messages int) []*node {
 	t.Run("fill", func(t *testing.T) {
 		s, random := connect(t, nodes, "former").(store.Batcher), rand.New(rand.NewPCG(1, 2))
 		var entries []store.Entry
@@ -68,7 +68,7 @@ func fillLog(t *testing.T, nodes []*node, messages int) []*node {
 // NATS reports a restore as done when only the leader has it, and the store would then wait for that node.
 func TestEachNodeOfThreeHasARestoredLog(t *testing.T) {
 	const messages = 50_000
-	file, from := filepath.Join(t.TempDir(), "backup"), fillLog(t, startNodes(t, t.TempDir()), messages)
+	file, from := filepath.Join(t.TempDir(), "backup"), fillWithOrders(t, startNodes(t, t.TempDir()), messages)
 	runCommand(t, "store-backup", from[0].dir, file)
 	old := connect(t, from, "former")
 	start := storetest.Span(t, old).Start
@@ -114,7 +114,7 @@ func TestBackupTimes(t *testing.T) {
 	sizes, results, names := []int{200_000, 2_000_000}, map[string][]float64{}, []string{}
 	sources := map[int][]*node{}
 	for _, size := range sizes {
-		sources[size] = fillLog(t, startNodes(t, t.TempDir()), size)
+		sources[size] = fillWithOrders(t, startNodes(t, t.TempDir()), size)
 	}
 	for range *backupRounds {
 		for _, size := range sizes {

@@ -86,7 +86,7 @@ func TestEraseTimes(t *testing.T) {
 			for _, packed := range []bool{true, false} {
 				t.Run(fmt.Sprintf("%d/nodes=%d/packed=%t", messages, size, packed), func(t *testing.T) {
 					nodes := startStore(t, size, packed)
-					fillLog(t, nodes, messages)
+					fillWithOrders(t, nodes, messages)
 					publisher := connect(t, nodes, "former")
 					for round := range *eraseRounds {
 						storetest.Span(t, publisher)

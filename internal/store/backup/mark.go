@@ -30,11 +30,6 @@ func MarkRestored(ctx context.Context, address natslog.Address, force bool, prog
 		err = natslog.CheckOpen(info.Config)
 	}
 	_, isClosed := errors.AsType[natslog.ClosedError](err)
-	if isClosed {
-		if err := l.checkNoErasure(ctx, info); err != nil {
-			return s, err
-		}
-	}
 	switch {
 	case err == nil:
 		if err = l.CheckUnused(l.conn); errors.Is(err, natslog.ErrInUse) {
@@ -50,11 +45,15 @@ func MarkRestored(ctx context.Context, address natslog.Address, force bool, prog
 	if err == nil {
 		err = l.adopt(info)
 	}
+	if err == nil && info != nil && natslog.CheckLeader(info) != nil { // a follower may not have all of a copy yet
+		err = fmt.Errorf("%w; try again, or restore a backup", natslog.CheckLeader(info))
+	}
+	if err == nil {
+		err = l.checkNoErasure(ctx, info)
+	}
 	switch {
 	case err != nil:
 		return s, err
-	case info != nil && natslog.CheckLeader(info) != nil: // a follower may not have all of a copy yet
-		return s, fmt.Errorf("%w; try again, or restore a backup", natslog.CheckLeader(info))
 	case info == nil || (isUnusedCopy(info) && info.State.Msgs == 0): // a cluster may have the rest of an upload
 		if err := l.delete(ctx, l.Stream); err != nil {
 			return s, err
