@@ -91,8 +91,39 @@ func TestFailedQueryKeepsTheLastAddresses(t *testing.T) {
 		server, r := newSite(t, own)
 		dialed(t.Context(), r, "app")
 		server.FailAll()
+		dialed(t.Context(), r, "app") // The first failure must not erase the addresses.
 		if got, other := dialed(t.Context(), r, "app"), dialed(t.Context(), r, "new"); got != "192.0.2.1:80" || other != "failed" {
 			t.Errorf("dialled %s, and %s for a new name; want the last address and a failure", got, other)
+		}
+		server.Recover()
+		server.SetZone(t)
+		dialed(t.Context(), r, "app")
+		server.FailAll()
+		if got := dialed(t.Context(), r, "app"); got != "failed" {
+			t.Errorf("dialled %s after the name was removed, want a failure", got)
+		}
+	})
+}
+
+func TestErrorHasTheNameWithoutASearchDomain(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		_, r := newSite(t)
+		_, err := r.LookupIPAddr(t.Context(), "app")
+		if got, ok := errors.AsType[*net.DNSError](err); !ok || got.Name != "app" {
+			t.Errorf("got %v, want an error about app", err)
+		}
+	})
+}
+
+func TestTimeoutOfADialIncludesItsLookup(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		server, r := newSite(t)
+		server.Fail("A", 2*time.Second)
+		began := time.Now()
+		if _, err := r.dial(t.Context(), &net.Dialer{Timeout: time.Second}, "tcp", "app:80"); err == nil || time.Since(began) != time.Second {
+			t.Errorf("got %v after %v, want an error after 1s", err, time.Since(began))
 		}
 	})
 }
