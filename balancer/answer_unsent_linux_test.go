@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -101,6 +102,35 @@ func TestDownloadLimitsTheKernelsBuffers(t *testing.T) {
 			}
 			testenv.Until(t, 20*time.Second, "the client's socket has no limit", func() bool { return unsentLimit() == 0 })
 		})
+	}
+}
+
+func TestLongBayeuxResponseGetsNoUnsentLimit(t *testing.T) {
+	t.Parallel()
+	plainOnly(t, "it looks at the client's socket")
+	testenv.NeedLinux(t, testenv.TCPState)
+	hasLooked := make(chan struct{})
+	defer close(hasLooked)
+	client := startWithFastPathIf(t, false, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+		w.Write(make([]byte, 4*handlerUnsent))
+		<-hasLooked
+	})).connection()
+	body := newPageClient(t, client).begin(rawRequest(publishBody("1", "abc"))).Body
+	if _, err := io.CopyN(io.Discard, body, 2*handlerUnsent); err != nil {
+		t.Fatal(err)
+	}
+	if got := peerOption(t, client.LocalAddr(), client.RemoteAddr(), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT); got != 0 {
+		t.Errorf("the limit is %d, want none", got)
+	}
+}
+
+func TestManySlowClientsBorrowNoLargeBuffers(t *testing.T) {
+	t.Parallel()
+	for clients, want := range map[int]bool{0: true, 100: false} {
+		scratch := upstream.Scratch{SlowClients: clients}
+		if got := scratch.Borrow(100_000) != nil; got != want {
+			t.Errorf("with %d slow clients, a buffer was lent: %v, want %v", clients, got, want)
+		}
 	}
 }
 

@@ -1,12 +1,17 @@
 package balancer
 
 import (
+	"bufio"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -60,6 +65,8 @@ func TestPageOnAnotherSiteGetsCookiesThatItsBrowserKeeps(t *testing.T) {
 		expectForms(t, login, "BAYEUX_BROWSER", crossSiteForm)
 		expectForms(t, login, "HALLEY_SERVER", crossSiteForm)
 		expectForms(t, b.get("/login", fromAnotherSite(b.affinityOf(a))...).header, "HALLEY_SERVER", plainForm, crossSiteForm)
+		bothAffinities := b.affinityOf(a) + ";" + strings.TrimPrefix(b.affinityOf(a), "Cookie:")
+		expectForms(t, b.get("/login", "X-Forwarded-Proto: https", bothAffinities).header, "HALLEY_SERVER", plainForm, crossSiteForm)
 		expectForms(t, b.get("/login", fromAnotherSite("Sec-Fetch-Mode: navigate")...).header, "HALLEY_SERVER", plainForm)
 
 		conn, upgrade, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", http.Header{"Sec-Fetch-Site": {"cross-site"}, "X-Forwarded-Proto": {"wss"}})
@@ -68,6 +75,56 @@ func TestPageOnAnotherSiteGetsCookiesThatItsBrowserKeeps(t *testing.T) {
 		}
 		defer conn.Close()
 		expectForms(t, upgrade.Header, "BAYEUX_BROWSER", crossSiteForm)
+	})
+}
+
+func TestUpgradeInAnIframeGetsACrossSiteAffinityCookie(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Cookie.Path = "/cometd" // The browser cookie then cannot lead to the login.
+		a := newFakeComet(t, "a", echoSocket)
+		b := startWithComets(t, cfg, a)
+		cookies := strings.TrimPrefix(b.cookieOf(a), "Cookie: ") + "; sid=1"
+		header := http.Header{"Sec-Fetch-Storage-Access": {"none"}, "X-Forwarded-Proto": {"wss"}, "Cookie": {cookies}}
+		conn, upgrade, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", header)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		expectForms(t, upgrade.Header, affinityCookieOf(cfg.Cookie).Name, plainForm, crossSiteForm)
+	})
+}
+
+// No proxy says that the client uses HTTPS, and the event loop keeps only a part of the request until the response comes.
+func TestEventLoopSetsCrossSiteCookiesOverItsOwnTLS(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Set-Cookie", "sid=1") })
+	b := (&tlsBalancer{authority: tlstest.New(t)}).start(t, quickConfig(), a)
+	b.syncLoops()
+	client := b.open()
+	fmt.Fprintf(client, "POST /login HTTP/1.1\r\nHost: h\r\nSec-Fetch-Site: cross-site\r\n%s\r\nContent-Length: 0\r\n\r\n", b.affinityOf(a))
+	response, _ := httpAnswer(t, bufio.NewReader(client))
+	expectForms(t, response.Header, "HALLEY_SERVER", plainForm, crossSiteForm)
+	b.until("an event loop has relayed the response", func() bool { return b.fastAnswers() == 1 })
+}
+
+func TestRebalancingSetsBothFormsOfTheCookies(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		left, next := newFakeComet(t, "left", answerOK), newFakeComet(t, "next", answerOK)
+		b := startWithFastPathIf(t, false, quickConfig(), left, next)
+		ctx := new(fasthttp.RequestCtx)
+		ctx.Init(new(fasthttp.Request), nil, nil)
+		head := rawRequest("", strings.Join(fromAnotherSite(b.cookieOf(left)+"; sid=1"), "\r\n"), "\r\n")
+		if err := ctx.Request.Read(bufio.NewReader(strings.NewReader(head))); err != nil {
+			t.Fatal(err)
+		}
+		b.pinBrowser(b.newRequest(ctx), b.comet(next))
+		response, _ := httpAnswer(t, bufio.NewReader(strings.NewReader(ctx.Response.String())))
+		expectForms(t, response.Header, "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, response.Header, "HALLEY_SERVER", plainForm, crossSiteForm)
 	})
 }
 

@@ -1,10 +1,10 @@
 package balancer
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -48,17 +48,20 @@ func TestOwnRequestsHaveTheServerNameAsHost(t *testing.T) {
 
 func TestRefusedChecksOfAServingServerNameTheSetting(t *testing.T) {
 	testenv.NeedVirtualTime(t)
-	for status, want := range map[int]int{400: 1, 403: 1, 421: 1, 404: 0, 500: 0} {
-		t.Run(strconv.Itoa(status), func(t *testing.T) {
+	for _, tc := range []struct {
+		status, want int
+		isBayeux     bool
+	}{{400, 1, false}, {400, 1, true}, {403, 1, false}, {421, 1, false}, {404, 0, false}, {500, 0, false}} {
+		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				var isRepaired atomic.Bool
 				cfg := DefaultConfig()
 				cfg.Check = "http"
 				b, logs := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 					if r.UserAgent() == endpoint.CheckAgent && !isRepaired.Load() {
-						w.WriteHeader(status)
+						w.WriteHeader(tc.status)
 					}
-					io.WriteString(w, unknownSessionReply)
+					answerOK(w, r)
 				})
 				expect := func(when string, inStatus, inLog int) {
 					t.Helper()
@@ -69,10 +72,14 @@ func TestRefusedChecksOfAServingServerNameTheSetting(t *testing.T) {
 					}
 				}
 				expect("without visitors", 0, 0)
-				b.get("/")
-				expect("after a visit", want, want)
+				if tc.isBayeux {
+					b.post(publishBody("1", "abc"))
+				} else {
+					b.get("/")
+				}
+				expect("after a visit", tc.want, tc.want)
 				isRepaired.Store(true)
-				expect("after the repair", 0, want)
+				expect("after the repair", 0, tc.want)
 			})
 		})
 	}

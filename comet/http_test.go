@@ -230,6 +230,20 @@ func TestCookieForAPageOnAnotherSite(t *testing.T) {
 	})
 }
 
+func TestCookieForAPageOnAnotherSiteOverTheCometsOwnTLS(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		conn, in := startTLS(t, nil).raw()
+		io.WriteString(conn, post("Sec-Fetch-Site: cross-site\r\n", handshakeBody))
+		response, err := http.ReadResponse(in, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		mustHold(t, response.Header.Get("Set-Cookie"), "; Secure; SameSite=None; Partitioned")
+	})
+}
+
 func TestCookie(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
