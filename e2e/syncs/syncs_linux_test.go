@@ -16,7 +16,10 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -36,7 +39,7 @@ type node struct {
 }
 
 // startStore returns the nodes of a store whose log has a record, and a connection to them.
-func startStore(t *testing.T, size int) (nodes []*node, s *jetstream.Store) {
+func startStore(t *testing.T, size int, kind cloud.LogKind) (nodes []*node, s *jetstream.Store) {
 	testenv.Need(t, "strace")
 	cfg := jetstream.DefaultConfig()
 	cfg.Secrets = []string{secret}
@@ -58,8 +61,10 @@ func startStore(t *testing.T, size int) (nodes []*node, s *jetstream.Store) {
 	}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
-	running.Go(func() { s.Run(t.Context()) })
-	storetest.Append(t, s, "/first", "first")
+	kind.Create(t, strings.TrimPrefix(cfg.URLs[0], "nats://"), secret, func() {
+		running.Go(func() { s.Run(t.Context()) })
+		storetest.Append(t, s, "/first", "first")
+	})
 	return nodes, s
 }
 
@@ -110,9 +115,13 @@ func appendList(t *testing.T, s store.Batcher, channel string, n int, confirmed 
 }
 
 // checkNothingPrecedesTheSync fails if a publisher or a reader learns of a record in less time than a sync takes.
-func checkNothingPrecedesTheSync(t *testing.T, s *jetstream.Store) {
+func checkNothingPrecedesTheSync(t *testing.T, s *jetstream.Store, kind cloud.LogKind) {
 	storetest.Append(t, s, "/first", "again") // the store is back
-	for _, c := range []struct{ callers, records int }{{1, 1}, {1, 100}, {30, 1}} {
+	cases := []struct{ callers, records int }{{1, 1}, {1, 100}, {30, 1}}
+	if kind == cloud.Packed {
+		cases = append(cases, struct{ callers, records int }{1, natslog.MaxBatchRecords}) // Only so many make a batch of packs.
+	}
+	for _, c := range cases {
 		end, began := storetest.Span(t, s).End, time.Now()
 		notTooEarly := func(what string) {
 			if took := time.Since(began); took < syncDelay {
@@ -138,8 +147,11 @@ func checkNothingPrecedesTheSync(t *testing.T, s *jetstream.Store) {
 		follower.Wait(t, 1)
 		notTooEarly("a record is delivered")
 		all.Wait()
-		if kept := storetest.Span(t, s).End - end; kept != uint64(c.callers*c.records) {
+		if kept := len(storetest.ReadAll(t, s, end, "/**")); kept != c.callers*c.records {
 			t.Errorf("%+v: %d records are kept", c, kept)
+		}
+		if used := storetest.Span(t, s).End - end; kind == cloud.Unpacked && used != uint64(c.callers*c.records) {
+			t.Errorf("%+v: %d positions are used", c, used)
 		}
 	}
 }
@@ -150,27 +162,42 @@ func delaySyncs(t *testing.T, n *node, folder string) {
 
 func TestNothingPrecedesTheSyncOfOneNode(t *testing.T) {
 	t.Parallel()
-	nodes, s := startStore(t, 1)
-	delaySyncs(t, nodes[0], logFolder)
-	checkNothingPrecedesTheSync(t, s)
+	cloud.ForEachLogKind(t, func(t *testing.T, kind cloud.LogKind) {
+		nodes, s := startStore(t, 1, kind)
+		delaySyncs(t, nodes[0], logFolder)
+		checkNothingPrecedesTheSync(t, s, kind)
+	})
 }
 
-func TestKillWithinABatchLosesAndDoublesNothing(t *testing.T) {
+func TestKillWithinAListLosesAndDoublesNothing(t *testing.T) {
 	t.Parallel()
-	nodes, s := startStore(t, 1)
-	n := nodes[0]
-	n.restartWithFault(t, logFolder, "pwrite64", "signal=KILL:when=5")
-	end := storetest.Span(t, s).End
-	kept := make(chan []store.Record, 1)
-	go func() { kept <- appendList(t, s, "/list", 200, func() {}) }()
-	n.Wait(storetest.Patience)
-	if staged, _ := filepath.Glob(filepath.Join(n.dir, "jetstream/$G/streams/*/batches/*")); len(staged) == 0 {
-		t.Error("the node was not killed within a batch")
-	}
-	n.start(t)
-	want := <-kept
-	storetest.Same(t, "the log", storetest.ReadAll(t, s, end, "/**"), want)
-	if _, err := os.Stat(filepath.Join(n.dir, "damaged")); err == nil {
-		t.Error("the node takes its files for damaged")
+	for name, c := range map[string]struct {
+		kind            cloud.LogKind
+		messages, write int // strace counts the writes of each thread
+		isBatch         bool
+	}{
+		"in a batch of single records": {cloud.Unpacked, 200, 5, true},
+		"in a batch of packs":          {cloud.Packed, natslog.MaxBatchRecords, 2, true},
+		"between two packs":            {cloud.Packed, (natslog.MinBatchAlone - 1) * pack.Stride, 2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes, s := startStore(t, 1, c.kind)
+			n := nodes[0]
+			n.restartWithFault(t, logFolder, "pwrite64", fmt.Sprint("signal=KILL:when=", c.write))
+			end := storetest.Span(t, s).End
+			kept := make(chan []store.Record, 1)
+			go func() { kept <- appendList(t, s, "/list", c.messages, func() {}) }()
+			n.Wait(storetest.Patience)
+			if staged, _ := filepath.Glob(filepath.Join(n.dir, "jetstream/$G/streams/*/batches/*")); (len(staged) > 0) != c.isBatch {
+				t.Errorf("the node was killed with the staged batches %q, want a batch: %t", staged, c.isBatch)
+			}
+			n.start(t)
+			want := <-kept
+			storetest.Same(t, "the log", storetest.ReadAll(t, s, end, "/**"), want)
+			if _, err := os.Stat(filepath.Join(n.dir, "damaged")); err == nil {
+				t.Error("the node takes its files for damaged")
+			}
+		})
 	}
 }

@@ -2,14 +2,20 @@
 
 package syncs
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/halleycomet/halley/e2e/internal/cloud"
+)
 
 // Replicas confirm what they have synced to the log of their Raft group.
 func TestNothingPrecedesTheSyncOfThreeNodes(t *testing.T) {
 	t.Parallel()
-	nodes, s := startStore(t, 3)
-	for _, n := range nodes {
-		delaySyncs(t, n, "$SYS/_js_/S-*/msgs")
-	}
-	checkNothingPrecedesTheSync(t, s)
+	cloud.ForEachLogKind(t, func(t *testing.T, kind cloud.LogKind) {
+		nodes, s := startStore(t, 3, kind)
+		for _, n := range nodes {
+			delaySyncs(t, n, "$SYS/_js_/S-*/msgs")
+		}
+		checkNothingPrecedesTheSync(t, s, kind)
+	})
 }
