@@ -4,6 +4,7 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -29,12 +31,30 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// startWithOrders starts three nodes that all have the orders 0 to 8.
-func startWithOrders(t *testing.T) (nodes []*node, s store.Store, orders []store.Record) {
+// startWithOrders starts three nodes that all have the orders 0 to 8. Those from 3 to 5 are one list, and so one record if
+// the log is packed.
+func startWithOrders(t *testing.T, kind cloud.LogKind) (nodes []*node, s store.Store, orders []store.Record) {
 	nodes = startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	s = connect(t, nodes, "former")
-	for i := range 9 {
-		orders = append(orders, storetest.Append(t, s, "/orders", fmt.Sprint("order-", i)))
+	kind.Create(t, nodes[0].addr, "former", func() {
+		s = connect(t, nodes, "former")
+		storetest.Span(t, s)
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+	defer cancel()
+	for _, size := range []int{1, 1, 1, 3, 1, 1, 1} {
+		var list []store.Entry
+		for i := range size {
+			key := fmt.Sprint("order-", len(orders)+i)
+			list = append(list, store.Entry{Key: key, Record: store.Record{Channel: "/orders", Message: fmt.Appendf(nil, `{"data":%q}`, key)}})
+		}
+		for len(list) > 0 {
+			positions, _, err := s.(store.Batcher).AppendBatch(ctx, list)
+			must(t, err)
+			for _, position := range positions {
+				list[0].Record.Position = position
+				orders, list = append(orders, list[0].Record), list[1:]
+			}
+		}
 	}
 	for _, n := range nodes {
 		n.findText(t, logBlocks, "order-8")
@@ -76,6 +96,10 @@ func flipBit(path string, offset int64) error {
 
 func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
 	t.Parallel()
+	cloud.ForEachLogKind(t, testDamagedNode)
+}
+
+func testDamagedNode(t *testing.T, kind cloud.LogKind) {
 	stop := func(p *proc.Process) { p.Stop(proc.Patience) }
 	for name, c := range map[string]struct {
 		end         func(*proc.Process)
@@ -90,7 +114,7 @@ func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nodes, s, orders := startWithOrders(t)
+			nodes, s, orders := startWithOrders(t, kind)
 			n, _ := roles(t, nodes)
 			if c.end != nil {
 				c.end(n.Process)
@@ -110,7 +134,11 @@ func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
 
 func TestThreeDamagedNodesWaitForTheOperator(t *testing.T) {
 	t.Parallel()
-	nodes, s, orders := startWithOrders(t)
+	cloud.ForEachLogKind(t, testThreeDamagedNodes)
+}
+
+func testThreeDamagedNodes(t *testing.T, kind cloud.LogKind) {
+	nodes, s, orders := startWithOrders(t, kind)
 	for _, n := range nodes {
 		n.Stop(proc.Patience)
 		must(t, flipBit(n.findText(t, logBlocks, "order-4")))
@@ -138,10 +166,16 @@ func TestThreeDamagedNodesWaitForTheOperator(t *testing.T) {
 		n.findText(t, logBlocks, "order-8")
 	}
 	healthy(t, nodes...)
-	storetest.Same(t, "Read", storetest.ReadAll(t, s, orders[4].Position, "/orders"), orders[5:])
-	// The Raft log may still have had the record.
-	page, err := s.Read(t.Context(), store.Query{After: orders[3].Position, Channel: "/orders"})
-	if !errors.Is(err, store.ErrExpired) {
-		storetest.Same(t, "Read without a gap", page.Records, orders[4:5])
+	first, last := 4, 4 // the orders in the damaged record
+	if kind == cloud.Packed {
+		first, last = 3, 5
+	}
+	storetest.Same(t, "Read", storetest.ReadAll(t, s, orders[last].Position, "/orders"), orders[last+1:])
+	for i := first; i <= last; i++ {
+		// The Raft log may still have had the record.
+		page, err := s.Read(t.Context(), store.Query{After: orders[i-1].Position, Channel: "/orders"})
+		if !errors.Is(err, store.ErrExpired) {
+			storetest.Same(t, "Read without a gap", page.Records, orders[i:i+1])
+		}
 	}
 }

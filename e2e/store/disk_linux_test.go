@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -46,8 +47,12 @@ func (tr *traffic) givesUp(t *testing.T) {
 
 func TestFullDiskOfTheOnlyNode(t *testing.T) {
 	t.Parallel()
+	cloud.ForEachLogKind(t, testFullDisk)
+}
+
+func testFullDisk(t *testing.T, kind cloud.LogKind) {
 	nodes := startNodes(t, smallDisk(t))
-	tr := startTraffic(t, nodes, "former")
+	tr := startTrafficOn(t, kind, nodes)
 	tr.flows(t, "no fault")
 	free := fill(t, nodes[0])
 	tr.givesUp(t)
@@ -61,8 +66,12 @@ func TestFullDiskOfTheOnlyNode(t *testing.T) {
 
 func TestFullDisksOfThreeNodes(t *testing.T) {
 	t.Parallel()
+	cloud.ForEachLogKind(t, testFullDisks)
+}
+
+func testFullDisks(t *testing.T, kind cloud.LogKind) {
 	nodes := startNodes(t, smallDisk(t), smallDisk(t), smallDisk(t))
-	tr := startTraffic(t, nodes, "former")
+	tr := startTrafficOn(t, kind, nodes)
 	healthy(t, nodes...)
 	tr.flows(t, "no fault")
 	leader, follower := roles(t, nodes)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -32,8 +33,12 @@ func roles(t *testing.T, nodes []*node) (leader, follower *node) {
 
 func TestKills(t *testing.T) {
 	t.Parallel()
+	cloud.ForEachLogKind(t, testKills)
+}
+
+func testKills(t *testing.T, kind cloud.LogKind) {
 	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
-	tr := startTraffic(t, nodes, "former")
+	tr := startTrafficOn(t, kind, nodes)
 	healthy(t, nodes...)
 	tr.flows(t, "no fault")
 	back := func(event string, down ...*node) {

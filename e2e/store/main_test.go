@@ -19,6 +19,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/store/engine"
 	"github.com/halleycomet/halley/internal/test/storetest"
@@ -123,6 +124,12 @@ func startTraffic(t *testing.T, nodes []*node, secrets ...string) *traffic {
 			}
 		})
 	}
+	return tr
+}
+
+// startTrafficOn starts traffic on a new log of a kind.
+func startTrafficOn(t *testing.T, kind cloud.LogKind, nodes []*node) (tr *traffic) {
+	kind.Create(t, nodes[0].addr, nodes[0].secret, func() { tr = startTraffic(t, nodes, nodes[0].secret) })
 	return tr
 }
 
