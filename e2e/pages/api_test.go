@@ -4,9 +4,11 @@ package pages
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -68,12 +70,22 @@ func (a *apiReader) check(request, response string) {
 	issued := position.FindAllString(got, -1)
 	for i, shown := range position.FindAllString(want, len(issued)) {
 		if a.positions[shown] == "" {
-			a.positions[shown] = issued[i]
+			a.positions[shown] = cmp.Or(a.justBeforeKnown(shown), issued[i])
 		}
 	}
 	if want = a.here(a.withRealPositions(want)); got != want {
 		a.tb.Errorf("%sgot  %s\nwant %s", request, got, want)
 	}
+}
+
+// justBeforeKnown returns this run's value for a number of the page that is one less than a known position, or nothing.
+func (a *apiReader) justBeforeKnown(shown string) string {
+	n, _ := strconv.ParseUint(shown, 10, 64) // It has 16 digits.
+	known, err := strconv.ParseUint(a.positions[fmt.Sprint(n+1)], 10, 64)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(known - 1)
 }
 
 // waitForAnn waits until the page's client is subscribed and idle. It needs a new session after each DELETE.
