@@ -6,74 +6,59 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"errors"
 	"flag"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/comet/store"
-	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
 var eraseRounds = flag.Int("erase-rounds", 0, "measure erasures, so many times")
 
-// startStore returns a store with an empty log. One that is not packed is created while a comet of 0.10.0 seems to be connected.
-func startStore(t *testing.T, size int, packed bool) []*node {
+// startStore returns a store with an empty log.
+func startStore(t *testing.T, size int, kind cloud.LogKind) []*node {
 	nodes := startNodes(t, []string{t.TempDir(), t.TempDir(), t.TempDir()}[:size]...)
+	kind.Create(t, nodes[0].addr, "former", func() { storetest.Span(t, connect(t, nodes, "former")) })
 	healthy(t, nodes...)
-	t.Run("create", func(t *testing.T) {
-		if !packed {
-			old, err := natslog.Address{URLs: strings.Split(urlsOf(nodes), ","), Secrets: []string{"former"}}.Dial(t.Context(), 0, func(error) {})
-			must(t, err)
-			defer old.Close()
-			_, err = old.SubscribeSync(natslog.UsersSubject("halley-default"))
-			must(t, errors.Join(err, old.Flush()))
-		}
-		if span := storetest.Span(t, connect(t, nodes, "former")); (span.Stride > 1) != packed {
-			t.Fatalf("got %+v", span)
-		}
-	})
 	return nodes
 }
 
 func TestErasedMessagesAreInNoFileOfThreeNodes(t *testing.T) {
-	for _, packed := range []bool{true, false} {
-		t.Run(fmt.Sprint("packed ", packed), func(t *testing.T) {
-			nodes := startStore(t, 3, packed)
-			s, traces := connect(t, nodes, "former"), []string{"secret-text", "secret-sender", "secret-room"}
-			for i, r := range []store.Record{{Channel: "/p/0", User: "secret-sender"}, {Channel: "/secret-room"}} {
-				r.Message = []byte(`{"data":"secret-text"}`)
-				key := sha256.Sum256([]byte(fmt.Sprint(i)))
-				traces = append(traces, map[bool]string{true: string(key[:16]), false: base64.RawURLEncoding.EncodeToString(key[:18])}[packed])
-				_, err := s.Append(t.Context(), fmt.Sprint(i), r)
-				must(t, err)
-			}
-			tr := startTraffic(t, nodes, "former")
-			tr.flows(t, "the start")
-			search := func(isWanted bool) {
-				for _, n := range nodes {
-					for _, text := range traces {
-						if files := storetest.FilesWith(n.dir, text); (files != nil) != isWanted {
-							t.Errorf("%q is in these files of %s: %q", text, n.name, files)
-						}
+	cloud.ForEachLogKind(t, func(t *testing.T, kind cloud.LogKind) {
+		nodes := startStore(t, 3, kind)
+		s, traces := connect(t, nodes, "former"), []string{"secret-text", "secret-sender", "secret-room"}
+		for i, r := range []store.Record{{Channel: "/p/0", User: "secret-sender"}, {Channel: "/secret-room"}} {
+			r.Message = []byte(`{"data":"secret-text"}`)
+			key := sha256.Sum256([]byte(fmt.Sprint(i)))
+			traces = append(traces, map[bool]string{true: string(key[:16]), false: base64.RawURLEncoding.EncodeToString(key[:18])}[kind == cloud.Packed])
+			_, err := s.Append(t.Context(), fmt.Sprint(i), r)
+			must(t, err)
+		}
+		tr := startTraffic(t, nodes, "former")
+		tr.flows(t, "the start")
+		search := func(isWanted bool) {
+			for _, n := range nodes {
+				for _, text := range traces {
+					if files := storetest.FilesWith(n.dir, text); (files != nil) != isWanted {
+						t.Errorf("%q is in these files of %s: %q", text, n.name, files)
 					}
 				}
 			}
-			search(true)
-			runCommand(t, "store-erase", urlsOf(nodes), "--user", "secret-sender", "--channel", "/secret-room")
-			search(false)
-			tr.flows(t, "an erasure")
-			tr.stop()
-			for i, comet := range tr.comets { // The first followers have had the erased messages.
-				tr.followers[i] = storetest.Follow(t, comet, tr.start, nil)
-			}
-			tr.audit(t)
-		})
-	}
+		}
+		search(true)
+		runCommand(t, "store-erase", urlsOf(nodes), "--user", "secret-sender", "--channel", "/secret-room")
+		search(false)
+		tr.flows(t, "an erasure")
+		tr.stop()
+		for i, comet := range tr.comets { // The first followers have had the erased messages.
+			tr.followers[i] = storetest.Follow(t, comet, tr.start, nil)
+		}
+		tr.audit(t)
+	})
 }
 
 // TestEraseTimes prints what an erasure takes, and what a publisher sees of it.
@@ -83,9 +68,9 @@ func TestEraseTimes(t *testing.T) {
 	}
 	for _, messages := range []int{200_000, 2_000_000} {
 		for _, size := range []int{1, 3} {
-			for _, packed := range []bool{true, false} {
-				t.Run(fmt.Sprintf("%d/nodes=%d/packed=%t", messages, size, packed), func(t *testing.T) {
-					nodes := startStore(t, size, packed)
+			for _, kind := range []cloud.LogKind{cloud.Packed, cloud.Unpacked} {
+				t.Run(fmt.Sprintf("%d/nodes=%d/%s", messages, size, kind), func(t *testing.T) {
+					nodes := startStore(t, size, kind)
 					fillWithOrders(t, nodes, messages)
 					publisher := connect(t, nodes, "former")
 					for round := range *eraseRounds {

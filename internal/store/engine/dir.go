@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 
 	js "github.com/nats-io/nats.go/jetstream"
 
@@ -30,12 +31,16 @@ const packsNote = ", with a packed log that needs Halley 0.11.0 or later"
 // dirClaim is the locked file of a directory.
 type dirClaim struct {
 	*os.File
-	role     string
-	hasPacks bool // by the file
+	role string
+
+	mu       sync.Mutex
+	hasPacks bool // by the file; guarded by mu
 }
 
 // notePacks brings the file up to date. It is written in place, which also works on a full disk. If that fails, the next call tries again.
 func (c *dirClaim) notePacks(logs *logSet) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	all, err := logs.list()
 	hasPacks := false
 	for _, log := range all {
@@ -88,7 +93,7 @@ func claimDir(dir, role string) (_ *dirClaim, err error) {
 	}
 	switch owner, hasPacks := strings.CutSuffix(strings.TrimSpace(string(text)), packsNote); owner {
 	case role:
-		return &dirClaim{f, role, hasPacks}, nil
+		return &dirClaim{File: f, role: role, hasPacks: hasPacks}, nil
 	case "":
 		if _, err := f.WriteString(role + "\n"); err != nil {
 			return nil, err

@@ -33,7 +33,8 @@
 // it stops the server. A lone node then keeps the whole records, and leaves holes that readers are told of. A node of
 // three waits until both others are healthy, and copies from them. The damaged files go to the folder damaged.
 //
-// Run owns all goroutines, except that a write may outlast it for a moment. The lock of all packers precedes that of one.
+// Run owns all goroutines, except that a write may outlast it for a moment. The lock of all packers precedes that of one, and
+// that of the directory's claim. Both precede that of the set of logs.
 package engine
 
 import (
@@ -72,7 +73,7 @@ type Engine struct {
 
 	repairing  atomic.Bool // the files are damaged, and have yet to be mended or set aside
 	repairName string      // the folder of that repair, which a further attempt uses too; only Run uses it
-	claim      *dirClaim   // only Run uses it
+	claim      *dirClaim   // set before the first server starts
 	hasServed  bool        // ready is closed; only Run uses it
 }
 
@@ -162,7 +163,7 @@ func (e *Engine) serve(ctx context.Context, jump bool) error {
 		}
 		err = cmp.Or(err, recordLogEnds(n.conn, logs))
 	}
-	var writers packers
+	writers := packers{claim: e.claim}
 	err = cmp.Or(err, e.answerCommands(n, logs), writers.answerAppends(ctx, n.conn, s.Name(), logs))
 	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
