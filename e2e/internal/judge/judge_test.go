@@ -13,7 +13,7 @@ func newRun() Run {
 	r := Run{Publishes: map[string]Publish{}}
 	for i, id := range strings.Fields("a1 b2 a3 b4 a5") {
 		r.Log = append(r.Log, Record{uint64(i + 1), "/" + id[:1], id})
-		r.Publishes[id] = Publish{time.Unix(int64(i+1), 0), true, uint64(i + 1), time.Unix(int64(i+1), 1)}
+		r.Publishes[id] = Publish{time.Unix(int64(i+1), 0), true, uint64(i + 1), time.Unix(int64(i+1), 1), false}
 	}
 	return r
 }
@@ -107,5 +107,31 @@ func TestRestore(t *testing.T) {
 		}}
 		change(&r)
 		expect(t, r, want)
+	}
+}
+
+// The operator has erased a3.
+func TestErasure(t *testing.T) {
+	for _, c := range []struct {
+		isKept       bool
+		events, want string
+	}{
+		{false, "a1 a5", ""},
+		{false, "a1 a3 a5", ""},
+		{false, "a1 a3", "missed [a5]"},
+		{true, "a1 a3 a5", "kept, although erased [a3]"},
+	} {
+		r, callback := newRun(), Callback{Subscriptions: []Subscription{{Name: "/a"}}}
+		erased := r.Publishes["a3"]
+		erased.Erased = true
+		r.Publishes["a3"] = erased
+		if !c.isKept {
+			r.Log = slices.Delete(r.Log, 2, 3)
+		}
+		for id := range strings.FieldsSeq(c.events) {
+			callback.Events = append(callback.Events, Event{Channel: "/a", ID: id})
+		}
+		r.Callbacks = []Callback{callback}
+		expect(t, r, c.want)
 	}
 }
