@@ -26,7 +26,7 @@ type listStore struct {
 
 func (l *listStore) add(channel string, n, size int) {
 	for range n {
-		l.span.End++
+		l.span.End += max(1, l.span.Stride)
 		l.records = append(l.records, store.Record{Position: l.span.End, Channel: channel, Message: make([]byte, size)})
 	}
 }
@@ -128,6 +128,22 @@ func TestSearchHalvesABusyPast(t *testing.T) {
 	f, err := journalAt(l, l.span).FindEarlier(t.Context(), newest("/a", 20))
 	if want := l.records[99_980:100_000]; err != nil || !slices.Equal(positionsOf(f.Records), positionsOf(want)) || l.reads > 30 {
 		t.Errorf("%v after %d reads: %v", positionsOf(f.Records), l.reads, err)
+	}
+}
+
+func TestStrideCostsASearchNoReads(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ wanted, later, maxReads int }{{20, 200, 1}, {5000, 0, 3}, {5000, 5000, 13}} {
+		for _, stride := range []uint64{0, 128} {
+			l := newListStore()
+			l.span.Stride = stride
+			l.add("/a", c.wanted, 0)
+			l.add("/b", c.later, 0)
+			f, err := journalAt(l, l.span).FindEarlier(t.Context(), newest("/a", 20))
+			if want := l.records[c.wanted-20 : c.wanted]; err != nil || !slices.Equal(positionsOf(f.Records), positionsOf(want)) || l.reads > c.maxReads {
+				t.Errorf("%+v with the stride %d: got %v after %d reads: %v", c, stride, positionsOf(f.Records), l.reads, err)
+			}
+		}
 	}
 }
 

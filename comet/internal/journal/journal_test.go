@@ -1,9 +1,11 @@
 package journal
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -36,4 +38,33 @@ func TestFormerIDIsNamedOnlyForAWhile(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A record that was read before an erasure may arrive after the news of it.
+func TestRingKeepsNothingThatMayBeErased(t *testing.T) {
+	t.Parallel()
+	l := newListStore()
+	j := journalAt(l, l.span)
+	j.cfg.Deliver = func(*Entry) {}
+	l.add("/a", 4, 0)
+	mustKeep := func(want []store.Record) {
+		t.Helper()
+		var got []store.Record
+		for _, e := range j.ring.byName["/a"] {
+			got = append(got, e.Record)
+		}
+		if _, isServed := j.Recent("/a", l.span.Start, 10); isServed || !slices.Equal(positionsOf(got), positionsOf(want)) {
+			t.Errorf("the ring has %v, want %v; it serves a page from the start: %t", positionsOf(got), positionsOf(want), isServed)
+		}
+	}
+	j.deliverRecord(l.records[0])
+	j.deliverRecord(l.records[1])
+	l.span.Erased = l.records[2].Position
+	if _, err := j.refreshSpan(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	mustKeep(nil)
+	j.deliverRecord(l.records[2])
+	j.deliverRecord(l.records[3])
+	mustKeep(l.records[3:])
 }
