@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -45,6 +46,9 @@ func TestListIsPackedOnceAndInOrder(t *testing.T) {
 	kept := must(appendAll(t.Context(), s, entries))
 	if got := countRecords(t, s); got != 9 {
 		t.Errorf("got %d records, want 8 for the first request and one for the second", got)
+	}
+	if got := storetest.Span(t, s).Stride; got != pack.Stride {
+		t.Errorf("got the stride %d, want %d", got, pack.Stride)
 	}
 	followed := f.Wait(t, len(kept))
 	storetest.Same(t, "Follow", followed, kept)
@@ -203,6 +207,38 @@ func TestListIsInDoubtOnlyIfItWasSent(t *testing.T) {
 	}
 	giveUp()
 	first.Wait()
+}
+
+func TestAppendGoesToALogThatHasReplacedThePackedOne(t *testing.T) {
+	t.Parallel()
+	viewOf := func(log string, jumps natslog.Jumps) *view { // It stays fresh.
+		return &view{log: log, jumps: jumps, leader: "node", maxPack: 1000, asked: time.Now().Add(time.Hour)}
+	}
+	packed := natslog.Jumps{{Position: 1000, Packed: true}}
+	for name, c := range map[string]struct {
+		next *view
+		ack  string // of a record that is not a pack
+		want uint64 // or 0 for an unknown outcome
+	}{
+		"packed":   {viewOf("next", packed), "", packed.PositionOf(2)},
+		"unpacked": {viewOf("next", nil), `{"stream":"halley-default","seq":7}`, 7},
+		"refusing": {viewOf("next", nil), fmt.Sprintf(`{"error":{"code":400,"err_code":%d}}`, codeTooLarge), 0},
+	} {
+		s, sequence := newScriptedStore(t), uint64(0)
+		s.view.Store(viewOf("former", packed))
+		s.answer(readwire.AppendSubject("node"), func() []*nats.Msg {
+			s.view.Store(c.next)
+			sequence++
+			return []*nats.Msg{{Data: binary.LittleEndian.AppendUint64([]byte(readwire.Appended), uint64(pack.PlaceOf(sequence, 0)))}}
+		})
+		s.answer(s.names.AllSubjects(), func() []*nats.Msg { return []*nats.Msg{{Data: []byte(c.ack)}} })
+		ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+		got, err := s.Append(ctx, "key", store.Record{Channel: "/a", Message: []byte("{}")})
+		cancel()
+		if (got == 0) != (c.want == 0) || got < c.want || errors.Is(err, store.ErrRefused) {
+			t.Errorf("%s: got the position %d and %v, want at least %d and no refusal", name, got, err, c.want)
+		}
+	}
 }
 
 // The store in testdata is never made again: it stands for those that users have. It was made with -update.

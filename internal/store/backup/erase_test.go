@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -15,11 +16,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/jetstream"
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/readwire"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -119,18 +122,23 @@ func TestErasureLeavesEverythingElse(t *testing.T) {
 
 func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 	t.Parallel()
-	for _, step := range []string{"copying", "loading", "loaded"} {
+	for _, step := range []string{"copying", "checking", "loading", "loaded"} {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()
 			s := newNode(t)
 			p, f := s.plant(), s.save()
 			var killed sync.WaitGroup
 			killed.Go(func() {
-				_, err := Erase(t.Context(), s.Address, p.selection, false, func(now string, _, _ uint64) {
+				l := must(connect(t.Context(), s.Address, func(now string, _, _ uint64) {
 					if now == step || now == "loading" {
 						runtime.Goexit()
 					}
-				})
+				}))
+				defer l.close()
+				saved, nodes, err := l.closeAndSave(t.Context(), p.selection)
+				if err == nil {
+					err = l.replaceLog(t.Context(), saved, nodes) // With the context that Erase gives it, a goroutine would outlast the test.
+				}
 				t.Errorf("the command has ended with %v", err)
 			})
 			killed.Wait()
@@ -146,7 +154,15 @@ func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 			if s.restore(f, false) == nil {
 				t.Fatal("a restore has replaced the log without --replace")
 			}
-			s.erase(p.selection)
+			if step == "loading" { // Only the guard has the messages now.
+				from := newNode(t)
+				from.fill(1)
+				_, err = Move(t.Context(), from.Address, s.Address, "there", noProgress)
+				mustFail(t, err, "repeat comet store-erase")
+			}
+			if r := s.erase(p.selection); r.Messages != 3 && step != "loaded" {
+				t.Errorf("the repeat gives %+v, want 3 messages", r)
+			}
 			s.mustHave(p.kept)
 			s.mustLack(p.traces...)
 			if age := s.info().Config.MaxAge; age != jetstream.DefaultMaxAge {
@@ -164,6 +180,84 @@ func TestInterruptedErasureOpensTheLogAgain(t *testing.T) {
 	_, err := Erase(ctx, s.Address, p.selection, false, at("copying", interrupt))
 	mustFail(t, err, "nothing was changed")
 	s.mustHave(p.all)
+	ctx, interrupt = context.WithCancel(t.Context())
+	_, err = Erase(ctx, s.Address, p.selection, false, at("loading", interrupt))
+	mustFail(t, err, "the log no longer has the messages")
+	s.mustHave(p.kept)
+}
+
+func TestErasureClaimsALogAndSavesItInManyChunks(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	entries := make([]store.Entry, 24)
+	for i := range entries {
+		entries[i] = entry(i)
+		entries[i].Record.Message = make([]byte, savedChunkSize/4)
+		must(rand.Read(entries[i].Record.Message))
+	}
+	entries[0].Record.Channel = "/a/erased"
+	appendAll(t, s.fill(0), entries)
+	all, l := s.records(), s.link()
+	claims := must(l.conn.SubscribeSync(l.claimSubject()))
+	must(l.conn.RTT())
+	s.erase(Selection{Channels: []string{"/a/erased/"}})
+	s.mustHave(all[1:])
+	if _, err := claims.NextMsg(storetest.Patience); err != nil {
+		t.Errorf("other commands have heard no claim: %v", err)
+	}
+}
+
+func TestErasureLeavesAMovedLogClosed(t *testing.T) {
+	t.Parallel()
+	from, to := newNode(t), newNode(t)
+	from.fill(1)
+	must(Move(t.Context(), from.Address, to.Address, "there", noProgress))
+	want := stateOf(from.info())
+	if r, err := Erase(t.Context(), from.Address, Selection{Users: []string{"nobody"}}, false, noProgress); err == nil || stateOf(from.info()) != want {
+		t.Errorf("got %+v, %v and the layout %q, want an error and %q", r, err, stateOf(from.info()), want)
+	}
+}
+
+func TestErasureWaitsUntilADeletedLogHasLeftTheDisk(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	s.fill(1)
+	l, former := s.link(), filepath.Join(s.dir, "jetstream/$G/streams/.former")
+	mustDo(t, os.Mkdir(former, 0o700))
+	sweeps := 0
+	must(l.conn.Subscribe(readwire.SweepSubject(l.conn.ConnectedServerName()), func(*nats.Msg) {
+		if sweeps++; sweeps == 2 {
+			_ = os.Remove(former) // This is checked below.
+		}
+	}))
+	must(l.conn.RTT())
+	s.erase(Selection{Users: []string{"nobody"}})
+	if _, err := os.Stat(former); err == nil {
+		t.Error("the erasure has ended while the folder is there")
+	}
+}
+
+func TestRaftLogMayOutlastMessagesThatExpireEarly(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for _, c := range []struct {
+		replicas       int
+		maxAge, oldest time.Duration
+		bytes          uint64
+		want           bool
+	}{
+		{3, time.Minute, time.Second, 10, true},
+		{1, time.Minute, time.Second, 90, false},
+		{3, time.Hour, time.Second, 10, false},
+		{3, 0, time.Second, 10, false},
+		{3, time.Hour, time.Second, 90, true},
+		{3, time.Hour, time.Hour, 90, false},
+	} {
+		cfg, state := js.StreamConfig{Replicas: c.replicas, MaxAge: c.maxAge, MaxBytes: 100}, js.StreamState{Bytes: c.bytes, FirstTime: now.Add(-c.oldest)}
+		if got := mayHaveExpiredInRaft(&js.StreamInfo{Config: cfg, State: state, TimeStamp: now}); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
 }
 
 func TestErasureKeepsAMessageThatCameAfterTheClosing(t *testing.T) {

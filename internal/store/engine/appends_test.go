@@ -2,12 +2,15 @@ package engine
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
+	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
 // A request is stored whole, or refused.
@@ -29,4 +32,31 @@ func FuzzParseAppend(f *testing.F) {
 			t.Fatalf("%q is read as %d entries: %q", data, len(r.entries), again)
 		}
 	})
+}
+
+// A comet may not have heard yet that a restore has replaced its log.
+func TestAppendToAFormerLogIsNeitherStoredNorConfirmed(t *testing.T) {
+	t.Parallel()
+	e, _ := mustStart(t, Config{Dir: t.TempDir()})
+	api := apiOf(t, e)
+	for name, log := range map[string]string{"packed": "former", "unpacked": "present"} {
+		names := natslog.LayoutOf(name)
+		cfg := names.NewStream(101)
+		cfg.Replicas, cfg.Metadata[natslog.LogKey] = 1, "present"
+		if name == "packed" {
+			natslog.BeginWithPacks(&cfg)
+		}
+		stream, err := api.CreateStream(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := pack.Append([]byte(names.Stream+" "+log+" "), pack.KeyOf("k"), "a", "", "", []byte("{}"))
+		response, err := api.Conn().Request(readwire.AppendSubject(e.serving.Load().Name()), request, storetest.Patience)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs > 0 || strings.HasPrefix(string(response.Data), readwire.Appended) {
+			t.Errorf("%s: got %q, then %+v and %v; want a refusal and an empty log", name, response.Data, info, err)
+		}
+	}
 }

@@ -50,3 +50,33 @@ func TestInterruptedBlankingIsFinished(t *testing.T) {
 		}
 	}
 }
+
+func TestBlankingCrossesBlocksAndSparesWhatIsKept(t *testing.T) {
+	t.Parallel()
+	tombstone := appendRecord(nil, Record{Sequence: 2 | tombstoneBit}, blockChecksum("s", 2))
+	damaged := encodeBlock(2, 5, 5, 10)
+	damaged[len(damaged)-1]++
+	kept := slices.Concat(damaged, encodeBlock(2, 6, 6, 10))
+	l := writeLog(t, false, encodeBlock(1, 1, 3, 10), slices.Concat(tombstone, encodeBlock(2, 4, 4, 10), kept))
+	must(t, l.BlankBefore(5))
+	first, _ := os.ReadFile(l.blockPath(1))
+	second, _ := os.ReadFile(l.blockPath(2))
+	expired, isSpared := bytes.CutSuffix(second, kept)
+	if !isSpared || !bytes.HasPrefix(second, tombstone) || bytes.Contains(slices.Concat(first, expired), []byte("mmmm")) {
+		t.Errorf("got %q and %q, want only the records 1 to 4 blank", first, second)
+	}
+	if _, err := os.Stat(filepath.Join(l.dir, blankingName)); err == nil {
+		t.Error("the note is still there")
+	}
+}
+
+func TestBlankingSparesALogThatHasReplacedItsOwn(t *testing.T) {
+	t.Parallel()
+	whole := encodeBlock(1, 1, 3, 10)
+	l := writeLog(t, false, whole)
+	must(t, WriteFile(filepath.Join(l.dir, metaName), []byte(`{"Created":"later"}`)))
+	err := l.BlankBefore(3)
+	if got, _ := os.ReadFile(l.blockPath(1)); err == nil || !bytes.Equal(got, whole) {
+		t.Errorf("got %q and %v, want the block as it was, and an error", got, err)
+	}
+}

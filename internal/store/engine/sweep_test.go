@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+func TestSweepFailsWhileAFormerLogMayHaveFiles(t *testing.T) {
+	t.Parallel()
+	cfg, present := stoppedNodeWith(t, "first"), readwire.Sweep{Stream: defaultLog.Stream}
+	e, _ := mustStart(t, cfg)
+	for _, c := range []struct {
+		request      readwire.Sweep
+		folder, want string
+	}{
+		{readwire.Sweep{Stream: "halley-other"}, "other", "does not have the present log"},
+		{readwire.Sweep{Stream: present.Stream, RaftGroup: "S-R3F-later"}, "other", "does not have the present log"},
+		{present, streamsDir + "/." + present.Stream, "of a deleted stream"},
+		{present, raftDir + "/S-R3F-former", "of a deleted stream"},
+		{present, raftDir + "/" + metaGroup, ""},
+	} {
+		folder := filepath.Join(cfg.Dir, c.folder)
+		request, _ := json.Marshal(c.request)
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got := e.sweep(e.serving.Load(), newLogSet(cfg), request).Fault; !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got the fault %q", c, got)
+		}
+		if err := os.Remove(folder); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestHalfOverwrittenRecordIsNoDamageAtTheStart(t *testing.T) {
+	t.Parallel()
+	cfg := stoppedNodeWith(t, "torn-expired", "kept")
+	dir := filepath.Join(cfg.Dir, streamsDir, defaultLog.Stream)
+	blocks, _ := filepath.Glob(filepath.Join(dir, "msgs", "*.blk"))
+	err := cmp.Or(newLogSet(cfg).find(defaultLog.Stream).NoteStart(102), os.WriteFile(filepath.Join(dir, "halley-blanking"), []byte("102"), 0o600))
+	for _, path := range blocks {
+		data, unread := os.ReadFile(path)
+		err = cmp.Or(err, unread, os.WriteFile(path, bytes.Replace(data, []byte("torn-"), make([]byte, 5), 1), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, stop := mustStart(t, cfg)
+	stop()
+	if _, err := os.Stat(filepath.Join(cfg.Dir, damagedDir)); err == nil || storetest.FilesWith(cfg.Dir, "expired") != nil {
+		t.Errorf("the node has found damage, or has the message in %q", storetest.FilesWith(cfg.Dir, "expired"))
+	}
+	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (readwire.Verified{Records: 1, End: 102}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
