@@ -44,7 +44,9 @@ func EraseInFile(ctx context.Context, path string, s Selection, dryRun bool, pro
 	if r.Messages, err = f.contents.countSelected(s, !dryRun, progress); err == nil && r.Messages > 0 && !dryRun {
 		_, err = writeFile(path, f.contents.without(s, &r.Messages), progress)
 	}
-	r.FilesVerified = !dryRun
+	if r.FilesVerified = !dryRun; err == nil && !dryRun {
+		err = removePartials(path)
+	}
 	return r, err
 }
 
@@ -83,7 +85,7 @@ func Erase(ctx context.Context, address natslog.Address, s Selection, dryRun boo
 	if r.FilesVerified = obstacle == ""; r.FilesVerified {
 		r.DamagedRemoved, err = l.sweepNodes(ctx)
 	}
-	if r.Messages > 0 && !address.IsTemporary {
+	if !address.IsTemporary { // A command that was killed may only just have erased the messages.
 		sleep.For(ctx, cacheTime-time.Since(swept))
 	}
 	return r, err
@@ -118,7 +120,7 @@ func (l *link) sweepNodes(ctx context.Context) (hasRemovedDamaged bool, err erro
 		if err != nil || info == nil || natslog.CountMissingNodes(info) > 0 {
 			return cmp.Or(err, errNodeMissing)
 		}
-		q := readwire.Sweep{Stream: l.Stream}
+		q := readwire.Sweep{Stream: l.Stream, First: info.State.FirstSeq}
 		if info.Config.Replicas > 1 {
 			q.RaftGroup = info.Cluster.RaftGroup
 		}

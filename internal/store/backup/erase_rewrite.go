@@ -46,7 +46,7 @@ func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err err
 		}
 		if stillClosed := l.reopen(context.WithoutCancel(ctx)); stillClosed != nil {
 			return 0, fmt.Errorf("%w; the store may still be closed, so repeat this command (%v)", err, stillClosed)
-		} else if !errors.Is(err, errLateAppend) || attempt == maxSaves {
+		} else if mayPass := errors.Is(err, errLateAppend) || errors.Is(err, errOvertaken); !mayPass || attempt == maxSaves {
 			return 0, fmt.Errorf("%w; nothing was changed", err)
 		}
 	}
@@ -140,6 +140,9 @@ func (l *link) finishErasure(ctx context.Context) (erased uint64, err error) {
 	}
 	if err != nil {
 		return 0, err
+	}
+	if info != nil && !natslog.IsClosed(info.Config) {
+		return 0, l.delete(ctx, l.helperStream()) // A restore that was killed may have left its trial load.
 	}
 	saved, isComplete, err := l.findSaved(ctx)
 	if err != nil {

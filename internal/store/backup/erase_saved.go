@@ -20,7 +20,11 @@ import (
 // A last message makes it complete. From then on it counts instead of the log.
 
 const (
+	codeOtherStream js.ErrorCode = 10060
+
 	savedChunkSize = 256 << 10
+	// writerHeader has the ID of the link that has written a message.
+	writerHeader = "Halley-Writer"
 	// completeHeader marks that last message.
 	completeHeader = "Halley-Complete"
 )
@@ -55,19 +59,29 @@ func (f *guardFile) Read(p []byte) (n int, err error) {
 		return 0, io.EOF
 	} else if len(f.unread) == 0 {
 		f.done++
-		f.unread, err = f.link.getFromGuard(f.ctx, f.done)
+		var found guardMessage
+		found, err = f.link.getFromGuard(f.ctx, f.done)
+		f.unread = found.Message.Data
 	}
 	n = copy(p, f.unread)
 	f.unread = f.unread[n:]
 	return n, err
 }
 
+// addToGuard stores nothing unless the guard is as this link has left it. A command that was suspended would otherwise write into
+// the backup of another one, or into the open log.
 func (l *link) addToGuard(ctx context.Context, sequence uint64, m *nats.Msg) error {
 	m.Subject = l.guardSubjects()[0]
-	m.Header.Set(js.MsgIDHeader, l.id+strconv.FormatUint(sequence, 10))
-	var ack js.PubAck
-	err := l.persist(ctx, func(ctx context.Context) error { return natslog.Request(ctx, l.conn, m, &ack) })
-	if err == nil && (ack.Stream != l.helperStream() || ack.Sequence != sequence) {
+	m.Header.Set(writerHeader, l.id)
+	m.Header.Set(js.ExpectedStreamHeader, l.helperStream())
+	m.Header.Set(js.ExpectedLastSeqHeader, strconv.FormatUint(sequence-1, 10))
+	err := l.persist(ctx, func(ctx context.Context) error { return natslog.Request(ctx, l.conn, m, nil) })
+	if natslog.HasCode(err, js.JSErrCodeStreamWrongLastSequence) { // The response to an earlier attempt may have been lost.
+		if found, _ := l.getFromGuard(ctx, sequence); bytes.Contains(found.Message.Hdrs, []byte(l.id)) {
+			return nil
+		}
+		return errInterfered
+	} else if natslog.HasCode(err, codeOtherStream) {
 		return errInterfered
 	}
 	return err
@@ -76,10 +90,9 @@ func (l *link) addToGuard(ctx context.Context, sequence uint64, m *nats.Msg) err
 // guardMessage is NATS's response with a message.
 type guardMessage struct{ Message struct{ Hdrs, Data []byte } }
 
-func (l *link) getFromGuard(ctx context.Context, sequence uint64) (data []byte, err error) {
-	var found guardMessage
+func (l *link) getFromGuard(ctx context.Context, sequence uint64) (found guardMessage, err error) {
 	err = l.call(ctx, "MSG.GET", l.helperStream(), natslog.Get{From: sequence}, &found)
-	return found.Message.Data, err
+	return found, err
 }
 
 // saveInGuard writes a backup into an empty guard, reads it back, and returns the number of its chunks.

@@ -303,11 +303,30 @@ func TestErasureIsRefusedUnderACometOfTheFormerRelease(t *testing.T) {
 	mustFail(t, err, "a comet of release 0.10.0 uses the log; upgrade that first")
 }
 
+func TestSuspendedErasureWritesNeitherIntoTheLogNorIntoAnotherBackup(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p, suspended, other := s.plant(), s.link(), s.link()
+	resume := func() {
+		t.Helper()
+		mustFail(t, suspended.addToGuard(t.Context(), 1, &nats.Msg{Header: nats.Header{}, Data: []byte("chunk")}), errInterfered.Error())
+	}
+	resume()
+	s.mustHave(p.all)
+	saved, _, err := other.closeAndSave(t.Context(), p.selection)
+	mustDo(t, err)
+	resume()
+	mustDo(t, other.completeSaved(t.Context(), saved)) // It repeats this after a lost response.
+	s.erase(p.selection)
+	s.mustHave(p.kept)
+}
+
 func TestErasureInABackup(t *testing.T) {
 	t.Parallel()
 	s, to := newNode(t), newNode(t)
 	p, path := s.plant(), s.save().path
 	whole := must(os.ReadFile(path))
+	mustDo(t, must(createPartial(filepath.Dir(path), must(filepath.EvalSymlinks(path)))).Close()) // A killed command has left it.
 	if r := must(EraseInFile(t.Context(), path, p.selection, true, noProgress)); r.Messages != 3 || !slices.Equal(must(os.ReadFile(path)), whole) {
 		t.Errorf("a dry run gives %+v, or has changed the file", r)
 	}

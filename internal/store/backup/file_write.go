@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -29,9 +30,9 @@ func writeFile(path string, c contents, progress Progress) (s Summary, err error
 	if err != nil {
 		return s, err
 	}
-	f, err := createPartial(filepath.Dir(path))
+	f, err := createPartial(filepath.Dir(path), path)
 	if exists && isRefusal(err) { // the file may be writable although its folder is not, as if only the file is mounted
-		f, err = createPartial(os.TempDir())
+		f, err = createPartial(os.TempDir(), path)
 	}
 	if err != nil {
 		return s, fmt.Errorf("cannot write %s: %w", path, cmp.Or(errors.Unwrap(err), err))
@@ -71,8 +72,27 @@ func findReplaceable(path string) (target string, exists bool, err error) {
 	return target, true, err
 }
 
+// partialPrefixOf returns how the names of a backup's partial files begin.
+func partialPrefixOf(path string) string {
+	absolute, _ := filepath.Abs(path) // The file's folder has been found.
+	sum := sha256.Sum256([]byte(absolute))
+	return fmt.Sprintf("%s%x-", partialPrefix, sum[:8])
+}
+
+// removePartials deletes what killed commands have written for a backup.
+func removePartials(path string) error {
+	path, err := filepath.EvalSymlinks(path)
+	for _, folder := range []string{filepath.Dir(path), os.TempDir()} {
+		names, _ := fs.Glob(os.DirFS(folder), partialPrefixOf(path)+"*") // It fails only for a bad pattern.
+		for _, name := range names {
+			err = errors.Join(err, os.Remove(filepath.Join(folder, name)))
+		}
+	}
+	return err
+}
+
 // createPartial also deletes the folder's abandoned files, as far as it may.
-func createPartial(folder string) (*os.File, error) {
+func createPartial(folder, path string) (*os.File, error) {
 	entries, _ := os.ReadDir(folder)
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Name(), partialPrefix) {
@@ -82,7 +102,7 @@ func createPartial(folder string) (*os.File, error) {
 			_ = os.Remove(filepath.Join(folder, entry.Name()))
 		}
 	}
-	return os.OpenFile(filepath.Join(folder, partialPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	return os.OpenFile(filepath.Join(folder, partialPrefixOf(path)+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
 func checkFile(path string, progress Progress) (Summary, error) {

@@ -56,6 +56,9 @@ func (e *Engine) sweep(s *server.Server, logs *logSet, request []byte) (swept re
 	if err == nil {
 		log := logs.find(q.Stream)
 		err = cmp.Or(e.findFormerStreams(s, q), blankExpired(s, logs, func(other *logfiles.Log) bool { return other == log }))
+		if err == nil && log != nil {
+			err = log.RemoveIndex()
+		}
 	}
 	if err == nil {
 		swept.Damaged, err = e.removeDamagedFiles()
@@ -72,7 +75,10 @@ func (e *Engine) findFormerStreams(s *server.Server, q readwire.Sweep) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(streams, func(d server.StreamDetail) bool { return d.Name == q.Stream && d.RaftGroup == q.RaftGroup }) {
+	isPresent := func(d server.StreamDetail) bool {
+		return d.Name == q.Stream && d.RaftGroup == q.RaftGroup && d.State.FirstSeq >= q.First
+	}
+	if !slices.ContainsFunc(streams, isPresent) {
 		return errors.New("it does not have the present log yet")
 	}
 	for _, dir := range []string{streamsDir, raftDir} {

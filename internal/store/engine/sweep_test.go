@@ -46,7 +46,11 @@ func TestHalfOverwrittenRecordIsNoDamageAtTheStart(t *testing.T) {
 	cfg := stoppedNodeWith(t, "torn-expired", "kept")
 	dir := filepath.Join(cfg.Dir, streamsDir, defaultLog.Stream)
 	blocks, _ := filepath.Glob(filepath.Join(dir, "msgs", "*.blk"))
-	err := cmp.Or(newLogSet(cfg).find(defaultLog.Stream).NoteStart(102), os.WriteFile(filepath.Join(dir, "halley-blanking"), []byte("102"), 0o600))
+	var meta struct{ Created string }
+	log := newLogSet(cfg).find(defaultLog.Stream)
+	text, err := log.ReadMeta()
+	err = cmp.Or(err, json.Unmarshal(text, &meta), log.NoteStart(102))
+	err = cmp.Or(err, os.WriteFile(filepath.Join(dir, "halley-blanking"), []byte("102 "+meta.Created), 0o600))
 	for _, path := range blocks {
 		data, unread := os.ReadFile(path)
 		err = cmp.Or(err, unread, os.WriteFile(path, bytes.Replace(data, []byte("torn-"), make([]byte, 5), 1), 0o600))

@@ -36,5 +36,5 @@
 // # Goroutines and locks
 //
 // There are no goroutines. A [Log] may be used by many, while NATS writes; only Mend, FinishMetaWrite and LiftMaxAge
-// need NATS stopped. Locks are leaves.
+// need NATS stopped. Locks are leaves, except for that of an overwrite.
 package logfiles

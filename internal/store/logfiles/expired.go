@@ -2,12 +2,14 @@ package logfiles
 
 import (
 	"errors"
+	"fmt"
 	"hash"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -15,7 +17,7 @@ import (
 // the log are overwritten in place instead. Each becomes a placeholder of the same length, as if NATS itself had erased it. NATS no
 // longer reads anything of them but their lengths, and those do not change.
 
-// blankingName is the file that has the log's first sequence number while earlier records are overwritten.
+// blankingName is the file that has the log's first sequence number, and its time of creation, while earlier records are overwritten.
 const blankingName = "halley-blanking"
 
 // HasLongExpired reports whether the files had a record at the last scan that is half as old again as the log's limit on age.
@@ -26,11 +28,13 @@ func (l *Log) HasLongExpired() bool {
 
 // BlankBefore overwrites the records below a sequence number. NATS must have named that as its first after the log was opened.
 func (l *Log) BlankBefore(first uint64) error {
+	l.blanking.Lock()
+	defer l.blanking.Unlock()
 	all, err := l.scan(noBlock)
 	if b := all.oldest(); err != nil || b == nil || b.chunks[0].first >= first {
 		return err
 	}
-	if err := WriteFile(filepath.Join(l.dir, blankingName), strconv.AppendUint(nil, first, 10)); err != nil {
+	if err := WriteFile(filepath.Join(l.dir, blankingName), fmt.Append(nil, first, " ", l.created)); err != nil {
 		return err
 	}
 	return l.FinishBlanking()
@@ -45,13 +49,13 @@ func (l *Log) FinishBlanking() error {
 	} else if err != nil {
 		return err
 	}
-	first, _ := strconv.ParseUint(string(note), 10, 64) // A damaged note blanks nothing.
-	// After a crash, NATS would trust an index that still counts these records. That also has the names of their channels.
-	if err := os.Remove(l.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	number, created, _ := strings.Cut(string(note), " ")
+	first, _ := strconv.ParseUint(number, 10, 64) // A damaged note blanks nothing.
+	if created != l.created {
+		first = 0 // It is about a log that this one has replaced.
 	}
 	numbers, err := l.listBlocks()
-	err = errors.Join(err, syncPath(filepath.Dir(l.indexPath())))
+	err = errors.Join(err, l.RemoveIndex())
 	for i, hasReached := 0, false; i < len(numbers) && !hasReached && err == nil; i++ {
 		if hasReached, err = l.blankBlock(numbers[i], first); err == nil {
 			_, err = l.scan(numbers[i])
@@ -61,6 +65,15 @@ func (l *Log) FinishBlanking() error {
 		return err
 	}
 	return os.Remove(notePath)
+}
+
+// RemoveIndex removes NATS's index, which has the channels of records that have expired since it was written. After a crash, NATS
+// would also trust it to count such records. NATS writes a new one by itself.
+func (l *Log) RemoveIndex() error {
+	if err := os.Remove(l.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return syncPath(filepath.Dir(l.indexPath()))
 }
 
 // blankBlock reports whether the block has a record that is kept.

@@ -21,6 +21,7 @@ type Log struct {
 	extent      extentFile
 	scanned     atomic.Pointer[blocks]
 
+	blanking   sync.Mutex // held while expired records are overwritten; it precedes mu
 	mu         sync.Mutex // held during a scan
 	scrubbed   int        // the number of the block that Scrub has read last; guarded by mu
 	unreadable int        // the number of the block at which the last scan failed; guarded by mu

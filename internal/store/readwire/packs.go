@@ -46,6 +46,8 @@ type Sweep struct {
 	Stream string `json:"stream"`
 	// RaftGroup tells the stream from an earlier one of that name. A lone node has none.
 	RaftGroup string `json:"raft_group"`
+	// First is the leader's first sequence number. Another node may drop its records a little later.
+	First uint64 `json:"first"`
 }
 
 // Swept says that a node has no such copies, unless it has a fault.
