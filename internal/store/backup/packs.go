@@ -16,7 +16,7 @@ import (
 func (l *link) findObstacleToPacks(ctx context.Context) (obstacle natslog.PacksError, err error) {
 	err = l.persist(ctx, func(ctx context.Context) error {
 		err := l.CheckKnowsPacks(ctx, l.conn)
-		if obstacle, _ = errors.AsType[natslog.PacksError](err); obstacle != "" {
+		if errors.As(err, &obstacle) {
 			return nil
 		}
 		return err

@@ -91,10 +91,12 @@ func Cut(data []byte) (e Entry, rest []byte, ok bool) {
 
 // Len returns the number of entries in a pack, including the blank ones.
 func Len(data []byte) (n int) {
-	for ok := true; n < Stride; n++ {
-		if _, data, ok = cutField(data); !ok {
+	for ; n < Stride; n++ {
+		_, rest, ok := cutField(data)
+		if !ok {
 			break
 		}
+		data = rest
 	}
 	return n
 }
