@@ -13,7 +13,7 @@ import (
 func storeEraseCommand() cli.Command {
 	return cli.Command{
 		Name: "store-erase", Args: "DIR|URL|FILE", MinArgs: 1, MaxArgs: 1,
-		Brief: "Erase each message that any of the flags names, from the store, which may be in use, or from a backup.",
+		Brief: "Erase messages from the store or a backup. It erases each message that any of the flags names. The store may be in use.",
 		Declare: func(s *cli.Settings) cli.Action {
 			var selection backup.Selection
 			var positions []string

@@ -17,7 +17,7 @@ func userCommand() cli.Command {
 	return cli.Command{
 		Name:    "user",
 		Args:    "URL NAME",
-		Brief:   "Print a user's sessions on all comets, and recently ended sessions and refused handshakes, as JSON.",
+		Brief:   "Print a user's sessions on all comets as JSON. That includes recently ended sessions and refused handshakes.",
 		MinArgs: 2,
 		MaxArgs: 2,
 		Declare: func(s *cli.Settings) cli.Action {
