@@ -148,6 +148,6 @@ func TestBothFormsOfTheCookieMoveTogether(t *testing.T) {
 		expectForms(t, b.post(handshakeBody, https, cookie, foreign, "Sec-Fetch-Site: same-site").header, "BAYEUX_BROWSER", plainForm)
 		expectForms(t, b.post(handshakeBody, https, cookie, "Origin: https://"+b.addr).header, "BAYEUX_BROWSER", plainForm)
 		expectForms(t, b.post(handshakeBody, https, foreign).header, "BAYEUX_BROWSER", plainForm)
-		expectForms(t, b.post(handshakeBody, bothCookies).header, "BAYEUX_BROWSER", plainForm)
+		expectForms(t, b.post(handshakeBody, "X-Forwarded-Proto: http", bothCookies).header, "BAYEUX_BROWSER", plainForm)
 	})
 }
