@@ -318,6 +318,24 @@ func TestDurableCallbacks(t *testing.T) {
 	})
 }
 
+func TestDurableListenerNeedsNoSubscriber(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.comet(), w.comet()
+		var seen []string
+		channel, _ := b.Channel("/d/x")
+		channel.AddListener(func(m *comet.Message) bool {
+			seen = append(seen, fmt.Sprint(m.Data))
+			return true
+		})
+		w.settle()
+		a.publish("/d/x", 1)
+		w.settle()
+		w.equal("what the other comet's listener has seen", seen, "[1]")
+	})
+}
+
 func TestDurablePublisherCanBeLeftOut(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -67,4 +68,37 @@ func TestRingKeepsNothingThatMayBeErased(t *testing.T) {
 	j.deliverRecord(l.records[2])
 	j.deliverRecord(l.records[3])
 	mustKeep(l.records[3:])
+}
+
+// erasedStore says that all of its messages may be erased, and yet passes them to a follower, as it does for a slow one.
+type erasedStore struct {
+	store.Store
+	records []store.Record
+}
+
+func (s erasedStore) Span(ctx context.Context) (store.Span, error) {
+	span, err := s.Store.Span(ctx)
+	span.Erased = s.records[len(s.records)-1].Position
+	return span, err
+}
+
+func (s erasedStore) Follow(_ context.Context, _ uint64, deliver func(store.Record)) error {
+	for _, r := range s.records {
+		deliver(r)
+	}
+	return nil
+}
+
+func TestNewRingKnowsWhatMayBeErased(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s, began, delivered := erasedStore{Store: memstore.New().Conn()}, time.Now(), 0
+		time.Sleep(time.Second)
+		s.records = []store.Record{storetest.Append(t, s.Store, "/a", "erased")}
+		j := New(Config{Store: s, Deliver: func(*Entry) { delivered++ }})
+		j.followStore(t.Context(), began, true)
+		if kept := len(j.ring.byName["/a"]); delivered != 1 || kept != 0 {
+			t.Errorf("%d messages were delivered and %d kept, want 1 and 0", delivered, kept)
+		}
+	})
 }

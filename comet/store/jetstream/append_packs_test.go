@@ -209,6 +209,19 @@ func TestListIsInDoubtOnlyIfItWasSent(t *testing.T) {
 	first.Wait()
 }
 
+func TestConfirmationNeedsAPlaceForEachMessage(t *testing.T) {
+	t.Parallel()
+	s := newScriptedStore(t)
+	must(s.node.Subscribe(readwire.AppendSubject("leader"), func(m *nats.Msg) {
+		_ = m.Respond(binary.LittleEndian.AppendUint64([]byte(readwire.Appended), 1)) // Without a response, the test fails.
+	}))
+	for count, isConfirmed := range map[int]bool{1: true, 2: false} {
+		if _, err := requestPlaces(s.node, "leader", nil, count); (err == nil) != isConfirmed {
+			t.Errorf("one place for %d messages gives the error %v", count, err)
+		}
+	}
+}
+
 func TestAppendGoesToALogThatHasReplacedThePackedOne(t *testing.T) {
 	t.Parallel()
 	viewOf := func(log string, jumps natslog.Jumps) *view { // It stays fresh.

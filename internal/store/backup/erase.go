@@ -35,6 +35,11 @@ type Erased struct {
 
 // EraseInFile replaces a backup by one without the selected messages, unless it has none. With dryRun, it only counts them.
 func EraseInFile(ctx context.Context, path string, s Selection, dryRun bool, progress Progress) (r Erased, err error) {
+	if r.FilesVerified = !dryRun; !dryRun {
+		if err := settlePartials(path, progress); err != nil {
+			return r, err
+		}
+	}
 	f, err := Open(ctx, path, progress)
 	if err != nil {
 		return r, err
@@ -43,9 +48,6 @@ func EraseInFile(ctx context.Context, path string, s Selection, dryRun bool, pro
 	defer context.AfterFunc(ctx, func() { f.Close() })()
 	if r.Messages, err = f.contents.countSelected(s, !dryRun, progress); err == nil && r.Messages > 0 && !dryRun {
 		_, err = writeFile(path, f.contents.without(s, &r.Messages), progress)
-	}
-	if r.FilesVerified = !dryRun; err == nil && !dryRun {
-		err = removePartials(path)
 	}
 	return r, err
 }

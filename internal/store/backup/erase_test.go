@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -151,6 +152,10 @@ func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 			}
 			_, err := MarkRestored(t.Context(), s.Address, true, noProgress)
 			mustFail(t, err, "repeat comet store-erase")
+			_, err = Erase(t.Context(), s.Address, p.selection, true, noProgress)
+			mustFail(t, err, "repeat that command")
+			_, err = Send(t.Context(), stoppedIn(s.dir), io.Discard, noProgress)
+			mustFail(t, err, "repeat that command")
 			if s.restore(f, false) == nil {
 				t.Fatal("a restore has replaced the log without --replace")
 			}
@@ -338,6 +343,23 @@ func TestErasureInABackup(t *testing.T) {
 	mustDo(t, to.restore(f, false))
 	to.mustHave(p.kept)
 	to.mustLack(p.traces...)
+}
+
+// Where a file cannot be renamed, the new backup is copied over the old one.
+func TestErasureFinishesABackupThatWasHalfCopied(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p, path := s.plant(), must(filepath.EvalSymlinks(s.save().path))
+	whole, partial := must(os.ReadFile(path)), must(createPartial(filepath.Dir(path), path))
+	must(partial.Write(whole))
+	mustDo(t, partial.Close())
+	mustDo(t, os.Truncate(path, int64(len(whole)/2)))
+	if r := must(EraseInFile(t.Context(), path, p.selection, false, noProgress)); r.Messages != 3 || len(must(os.ReadDir(filepath.Dir(path)))) != 1 {
+		t.Errorf("got %+v, or a further file", r)
+	}
+	if got := must(checkFile(path, noProgress)).Messages; got != 4 {
+		t.Errorf("the backup has %d messages, want 4", got)
+	}
 }
 
 func TestExpiredMessageLeavesTheDiskOfAQuietLog(t *testing.T) {

@@ -79,14 +79,35 @@ func partialPrefixOf(path string) string {
 	return fmt.Sprintf("%s%x-", partialPrefix, sum[:8])
 }
 
-// removePartials deletes what killed commands have written for a backup.
-func removePartials(path string) error {
-	path, err := filepath.EvalSymlinks(path)
-	for _, folder := range []string{filepath.Dir(path), os.TempDir()} {
+// findPartials returns what killed commands have written for a backup.
+func findPartials(path string) (partials []string) {
+	for _, folder := range slices.Compact([]string{filepath.Dir(path), os.TempDir()}) {
 		names, _ := fs.Glob(os.DirFS(folder), partialPrefixOf(path)+"*") // It fails only for a bad pattern.
 		for _, name := range names {
-			err = errors.Join(err, os.Remove(filepath.Join(folder, name)))
+			partials = append(partials, filepath.Join(folder, name))
 		}
+	}
+	return partials
+}
+
+// settlePartials deletes a backup's partial files. If a command was killed while it copied one into place, it first finishes that.
+func settlePartials(path string, progress Progress) error {
+	path, exists, err := findReplaceable(path)
+	if err != nil || !exists {
+		return err
+	}
+	isWhole := func(file string) bool {
+		_, err := checkFile(file, progress)
+		return err == nil
+	}
+	partials := findPartials(path)
+	if i := slices.IndexFunc(partials, isWhole); i >= 0 && !isWhole(path) {
+		if err := putInPlace(partials[i], path, progress); err != nil {
+			return err
+		}
+	}
+	for _, partial := range findPartials(path) {
+		err = errors.Join(err, os.Remove(partial))
 	}
 	return err
 }

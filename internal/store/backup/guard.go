@@ -18,8 +18,10 @@ import (
 
 var errNodeMissing = errors.New("the store needs all of its nodes for this, and one does not respond")
 
+const helperPrefix = "halley_restore-"
+
 // helperStream is the name of the guard, and of a trial load. No log can have it.
-func (l *link) helperStream() string { return "halley_restore-" + l.address.LogName() }
+func (l *link) helperStream() string { return helperPrefix + l.address.LogName() }
 
 func (l *link) guardSubjects() []string { return []string{l.Log + "%guard"} }
 

@@ -5,7 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
 
 	js "github.com/nats-io/nats.go/jetstream"
 
@@ -26,7 +31,9 @@ func (s Stopped) copyTo(ctx context.Context, progress Progress, write func(conte
 	progress("checking the directory", 0, 0)
 	log, info := logfiles.Open(s.Folder, s.IsReplica), js.StreamInfo{}
 	meta, err := log.ReadMeta()
-	if err != nil {
+	if _, missing := os.Stat(s.Folder); errors.Is(missing, fs.ErrNotExist) {
+		return Summary{}, s.explainAbsence()
+	} else if err != nil {
 		return Summary{}, err
 	}
 	if err := cmp.Or(json.Unmarshal(meta, &info.Config), natslog.CheckOpen(info.Config)); err != nil {
@@ -50,4 +57,14 @@ func (s Stopped) copyTo(ctx context.Context, progress Progress, write func(conte
 			return visit(record{Sequence: r.Sequence, Time: r.Time, Subject: bytes.TrimPrefix(r.Subject, prefix), Header: r.Header, Message: r.Message})
 		})
 	}})
+}
+
+// explainAbsence does not call a directory empty in which the guard may have the only copy of the log.
+func (s Stopped) explainAbsence() error {
+	streams, stream := filepath.Split(s.Folder)
+	name := strings.TrimPrefix(stream, natslog.StreamPrefix)
+	if _, err := os.Stat(filepath.Join(streams, helperPrefix+name)); err == nil {
+		return natslog.ErrRestoring
+	}
+	return fmt.Errorf("%w %q", natslog.ErrNoLog, name)
 }

@@ -100,6 +100,7 @@ func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state 
 	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
 	archive := &archiveWriter{packed: s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))}
 	stop, size := archive.keepAlive(ctx), 0
+	defer stop()
 	snapshot, err := logfiles.NewSnapshot(archive, cfg.Name, meta)
 	if err == nil {
 		size, err = write(snapshot)

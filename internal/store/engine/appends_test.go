@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -59,4 +61,18 @@ func TestAppendToAFormerLogIsNeitherStoredNorConfirmed(t *testing.T) {
 			t.Errorf("%s: got %q, then %+v and %v; want a refusal and an empty log", name, response.Data, info, err)
 		}
 	}
+}
+
+// A request that waited behind a stalled write must not be stored long after its comet has reported it as in doubt.
+func TestRequestIsAbandonedWhenItsCometHasGivenUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, err := parseAppend(&nats.Msg{Data: pack.Append([]byte("halley-default LOG "), pack.KeyOf("k"), "a", "", "", nil)})
+		if time.Sleep(requestLife); err != nil || r.IsAbandoned() {
+			t.Fatalf("the request is abandoned too early, or has the error %v", err)
+		}
+		if time.Sleep(time.Millisecond); !r.IsAbandoned() {
+			t.Error("the request still waits")
+		}
+	})
 }

@@ -68,7 +68,7 @@ var ErrNoLog = errors.New("the store has no log")
 
 // The errors of closed logs.
 var (
-	ErrRestoring error = ClosedError("the log is closed, because a restore, an erasure or a move into this store is running or was interrupted")
+	ErrRestoring error = ClosedError("the log is closed, because a restore, an erasure or a move into this store is running or was interrupted; if none is running, repeat that command")
 	ErrMoving    error = ClosedError("the log is closed, because a move to another store is running or was interrupted")
 	ErrMoved     error = ClosedError(store.ErrMoved.Error())
 )
