@@ -22,7 +22,7 @@
 //
 //	restore   trial load, close the old log, add the guard, delete the old log, load, verify, delete the guard, mark and open
 //	move      empty and guard the target; close and guard the source; load and verify; note the source as moved; open the target
-//	erase     close and guard the log; save the rest of it in the guard; delete the log, load, verify; delete the guard and open
+//	erase     save what is to remain in the guard, the end of it after closing the log; delete the log, load, verify; delete the guard and open
 //
 // The guard is a stream with one of the log's subjects, which keeps comets from creating a new log meanwhile. A loaded
 // stream is closed until all nodes have it, or in a restore the two that are left. So a command that is killed leaves no half log in use, and never two open ones.

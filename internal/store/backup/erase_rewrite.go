@@ -38,7 +38,7 @@ func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err err
 		if err != nil {
 			return 0, fmt.Errorf("%w; nothing was changed", err)
 		}
-		saved, nodes, err := l.closeAndSave(ctx, s)
+		saved, nodes, err := l.closeAndSave(ctx, info, s)
 		if err == nil {
 			return saved.Erased, l.replaceLog(context.WithoutCancel(ctx), saved, nodes) // Stopping now would leave the store closed.
 		} else if errors.Is(err, errInterfered) {
@@ -52,12 +52,25 @@ func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err err
 	}
 }
 
-// closeAndSave closes the log, and saves what is to remain of it in the guard. It returns the nodes that have responded.
-func (l *link) closeAndSave(ctx context.Context, s Selection) (saved savedLog, nodes []*js.PeerInfo, err error) {
-	l.progress("closing the store", 0, 0)
+// closeAndSave saves what is to remain of an open log in the guard, and closes the log when it has saved most of that. It returns
+// the nodes that have responded.
+func (l *link) closeAndSave(ctx context.Context, open *js.StreamInfo, s Selection) (saved savedLog, nodes []*js.PeerInfo, err error) {
 	l.hasAdopted = false // An earlier attempt may have changed the log, and noteErasure accepts only one that is open.
-	replicas := 0
-	if _, err := l.closeAndGuard(ctx, l.noteErasure, &replicas); err != nil {
+	if err := cmp.Or(l.adopt(open), l.noteErasure(open)); err != nil {
+		return saved, nil, err
+	}
+	if _, err := l.createHelper(ctx, []string{l.savingSubject()}, open.Config.Replicas); err != nil {
+		return saved, nil, err
+	}
+	early, copied := l.contents(ctx, open), uint64(0)
+	if err := l.savePart(ctx, &saved, l.savingSubject(), early, s); err == nil {
+		copied = early.Last
+	} else if !errors.Is(err, errOvertaken) { // A full log drops nothing for its size while it is closed, so all of it can be copied then.
+		return saved, nil, err
+	}
+
+	l.progress("closing the store", 0, 0)
+	if _, err := l.closeAndGuard(ctx, l.noteErasure, new(int)); err != nil {
 		return saved, nil, err
 	}
 	closed := time.Now()
@@ -69,10 +82,14 @@ func (l *link) closeAndSave(ctx context.Context, s Selection) (saved savedLog, n
 	if err != nil {
 		return saved, nil, err
 	}
+	if err := cmp.Or(early.checkIsStill(old), l.checkWroteGuard(ctx, saved.chunks)); err != nil {
+		return saved, nil, err
+	}
 	saved.Config = old.Config
 	saved.Config.Metadata = nil
-	if saved.Chunks, err = l.saveInGuard(ctx, l.contents(ctx, old).without(s, &saved.Erased)); err != nil {
-		return saved, nil, explain("saving the other messages", err)
+	l.progress("copying the last messages", 0, 0)
+	if err := l.savePart(ctx, &saved, l.guardSubjects()[0], l.contentsAfter(ctx, old, copied), s); err != nil {
+		return saved, nil, err
 	}
 	sleep.For(ctx, settleTime-time.Since(closed))
 	if now, err := l.existingInfo(ctx); err != nil || now.State.LastSeq != old.State.LastSeq {
@@ -84,7 +101,7 @@ func (l *link) closeAndSave(ctx context.Context, s Selection) (saved savedLog, n
 // noteErasure prepares the link to close a log for an erasure.
 func (l *link) noteErasure(old *js.StreamInfo) error {
 	const overhead = 1 << 20
-	l.erasedMaxAge, l.guardBytes = old.Config.MaxAge.String(), int64(old.State.Bytes+old.State.Bytes/8)+overhead
+	l.erasedMaxAge, l.guardBytes = old.Config.MaxAge.String(), max(l.guardBytes, int64(old.State.Bytes+old.State.Bytes/8)+overhead)
 	if old.Config.Metadata[closerKey] == l.id {
 		return nil
 	}
@@ -110,10 +127,13 @@ func (l *link) replaceLog(ctx context.Context, saved savedLog, nodes []*js.PeerI
 	return err
 }
 
-// reopen opens a whole log that an erasure has closed or loaded, with the limits that it had. It leaves any other log alone.
+// reopen opens a whole log that an erasure has closed or loaded, with the limits that it had. Beside an open log, it deletes the
+// backup that was begun. It leaves any other log alone.
 func (l *link) reopen(ctx context.Context) error {
 	info, err := l.info(ctx)
-	if err != nil || !isInErasure(info) {
+	if err == nil && stampOf(info).isOpen() {
+		return l.delete(ctx, l.helperStream())
+	} else if err != nil || !isInErasure(info) {
 		return err
 	}
 	cfg := info.Config
@@ -142,7 +162,7 @@ func (l *link) finishErasure(ctx context.Context) (erased uint64, err error) {
 		return 0, err
 	}
 	if info != nil && !natslog.IsClosed(info.Config) {
-		return 0, l.delete(ctx, l.helperStream()) // A restore that was killed may have left its trial load.
+		return 0, l.delete(ctx, l.helperStream()) // A command that was killed may have left a copy there.
 	}
 	saved, isComplete, err := l.findSaved(ctx)
 	if err != nil {

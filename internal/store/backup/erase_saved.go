@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"slices"
 	"strconv"
@@ -17,7 +18,8 @@ import (
 )
 
 // While an erasure replaces a log, the guard has a backup of it, in chunks. It is on all nodes, and any machine can repeat the command.
-// A last message makes it complete. From then on it counts instead of the log.
+// The first part of that is written while the log is open, and the stream becomes the guard only when the log is closed. The second
+// part has the messages that came meanwhile. A last message makes the backup complete. From then on it counts instead of the log.
 
 const (
 	codeOtherStream js.ErrorCode = 10060
@@ -32,30 +34,43 @@ const (
 // savedLog is the JSON of that last message.
 type savedLog struct {
 	Config js.StreamConfig `json:"config"`
-	Chunks uint64          `json:"chunks"`
+	Parts  []savedPart     `json:"parts"`
 	Erased uint64          `json:"erased"`
+	chunks uint64          // so many have been written, also for a part that was given up
 }
 
-// guardFile is the backup in the guard. It is either written or read, from its start.
+// savedPart is a range of chunks that have the format of a backup file.
+type savedPart struct {
+	After uint64 `json:"after"`
+	UpTo  uint64 `json:"up_to"`
+}
+
+var errOtherBackup = errors.New("another command has replaced the backup in the store meanwhile")
+
+// savingSubject is that of the helper stream until it becomes the guard.
+func (l *link) savingSubject() string { return l.helperStream() + ".save" }
+
+// guardFile is a part of the backup in the guard. It is either written or read, from its start.
 type guardFile struct {
-	ctx          context.Context
-	link         *link
-	done, chunks uint64
-	unread       []byte
+	ctx        context.Context
+	link       *link
+	subject    string // for writing
+	done, last uint64
+	unread     []byte
 }
 
 func (f *guardFile) Write(p []byte) (int, error) {
 	for chunk := range slices.Chunk(p, int(f.link.conn.MaxPayload()/2)) {
-		f.done++
-		if err := f.link.addToGuard(f.ctx, f.done, &nats.Msg{Header: nats.Header{}, Data: chunk}); err != nil {
+		if err := f.link.addToGuard(f.ctx, f.done+1, &nats.Msg{Subject: f.subject, Header: nats.Header{}, Data: chunk}); err != nil {
 			return 0, err
 		}
+		f.done++
 	}
 	return len(p), nil
 }
 
 func (f *guardFile) Read(p []byte) (n int, err error) {
-	if len(f.unread) == 0 && f.done == f.chunks {
+	if len(f.unread) == 0 && f.done == f.last {
 		return 0, io.EOF
 	} else if len(f.unread) == 0 {
 		f.done++
@@ -71,13 +86,12 @@ func (f *guardFile) Read(p []byte) (n int, err error) {
 // addToGuard stores nothing unless the guard is as this link has left it. A command that was suspended would otherwise write into
 // the backup of another one, or into the open log.
 func (l *link) addToGuard(ctx context.Context, sequence uint64, m *nats.Msg) error {
-	m.Subject = l.guardSubjects()[0]
 	m.Header.Set(writerHeader, l.id)
 	m.Header.Set(js.ExpectedStreamHeader, l.helperStream())
 	m.Header.Set(js.ExpectedLastSeqHeader, strconv.FormatUint(sequence-1, 10))
 	err := l.persist(ctx, func(ctx context.Context) error { return natslog.Request(ctx, l.conn, m, nil) })
 	if natslog.HasCode(err, js.JSErrCodeStreamWrongLastSequence) { // The response to an earlier attempt may have been lost.
-		if found, _ := l.getFromGuard(ctx, sequence); bytes.Contains(found.Message.Hdrs, []byte(l.id)) {
+		if l.checkWroteGuard(ctx, sequence) == nil {
 			return nil
 		}
 		return errInterfered
@@ -95,22 +109,44 @@ func (l *link) getFromGuard(ctx context.Context, sequence uint64) (found guardMe
 	return found, err
 }
 
-// saveInGuard writes a backup into an empty guard, reads it back, and returns the number of its chunks.
-func (l *link) saveInGuard(ctx context.Context, c contents) (chunks uint64, err error) {
-	f := &guardFile{ctx: ctx, link: l}
+// checkWroteGuard fails unless this link has written the guard's message with this sequence number, or that is 0.
+func (l *link) checkWroteGuard(ctx context.Context, sequence uint64) error {
+	if sequence == 0 {
+		return nil
+	}
+	found, err := l.getFromGuard(ctx, sequence)
+	if err == nil && !bytes.Contains(found.Message.Hdrs, []byte(l.id)) {
+		return errOtherBackup
+	}
+	return err
+}
+
+// savePart adds the contents to the backup, without the selected messages, and reads them back.
+func (l *link) savePart(ctx context.Context, saved *savedLog, subject string, c contents, s Selection) error {
+	var erased uint64
+	part, f := savedPart{After: saved.chunks}, &guardFile{ctx: ctx, link: l, subject: subject, done: saved.chunks}
 	out := bufio.NewWriterSize(f, savedChunkSize)
-	if _, err = encode(out, c, l.progress); err == nil {
+	_, err := encode(out, c.without(s, &erased), l.progress)
+	if err == nil {
 		err = out.Flush()
 	}
-	if err == nil {
-		_, err = Check(&guardFile{ctx: ctx, link: l, chunks: f.done}, l.progress)
+	if part.UpTo, saved.chunks = f.done, f.done; err == nil {
+		_, err = Check(l.openPart(ctx, part), l.progress)
 	}
-	return f.done, err
+	if err == nil {
+		saved.Parts, saved.Erased = append(saved.Parts, part), saved.Erased+erased
+	}
+	return explain("saving the other messages", err)
+}
+
+func (l *link) openPart(ctx context.Context, part savedPart) io.Reader {
+	return &guardFile{ctx: ctx, link: l, done: part.After, last: part.UpTo}
 }
 
 func (l *link) completeSaved(ctx context.Context, saved savedLog) error {
 	text, err := json.Marshal(saved)
-	return cmp.Or(err, l.addToGuard(ctx, saved.Chunks+1, &nats.Msg{Header: nats.Header{completeHeader: {"1"}}, Data: text}))
+	last := &nats.Msg{Subject: l.guardSubjects()[0], Header: nats.Header{completeHeader: {"1"}}, Data: text}
+	return cmp.Or(err, l.addToGuard(ctx, saved.chunks+1, last))
 }
 
 // findSaved looks for a complete backup in the guard.
@@ -130,17 +166,28 @@ func (l *link) findSaved(ctx context.Context) (saved savedLog, isComplete bool, 
 	return saved, true, json.Unmarshal(last.Message.Data, &saved)
 }
 
-// savedContents returns the backup in the guard. Each reading checks it.
+// savedContents returns the backup in the guard. Each reading checks it. The last part's header describes the closed log, which may
+// have dropped some records of the first part.
 func (l *link) savedContents(ctx context.Context, saved savedLog) (c contents, err error) {
-	read := func(use func(contents) error) error {
-		return decode(&guardFile{ctx: ctx, link: l, chunks: saved.Chunks}, use)
+	for _, part := range saved.Parts {
+		err = cmp.Or(err, decode(l.openPart(ctx, part), func(found contents) error {
+			c.header = found.header
+			return nil
+		}))
 	}
 	c.each = func(visit func(record) error) error {
-		return read(func(found contents) error { return found.each(visit) })
-	}
-	err = read(func(found contents) error {
-		c.header = found.header
+		visitUnexpired := func(r record) error {
+			if r.Sequence < c.First {
+				return nil
+			}
+			return visit(r)
+		}
+		for _, part := range saved.Parts {
+			if err := decode(l.openPart(ctx, part), func(found contents) error { return found.each(visitUnexpired) }); err != nil {
+				return err
+			}
+		}
 		return nil
-	})
+	}
 	return c, err
 }

@@ -94,7 +94,7 @@ func TestErasureLeavesEverythingElse(t *testing.T) {
 			}
 			var during store.Record
 			var publisher sync.WaitGroup
-			r := must(Erase(t.Context(), s.Address, p.selection, false, at("copying", func() {
+			r := must(Erase(t.Context(), s.Address, p.selection, false, at("copying the last messages", func() {
 				publisher.Go(func() { during = storetest.Append(t, p.comet, "/a/x", "while the log is closed") })
 			})))
 			publisher.Wait()
@@ -123,7 +123,7 @@ func TestErasureLeavesEverythingElse(t *testing.T) {
 
 func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 	t.Parallel()
-	for _, step := range []string{"copying", "checking", "loading", "loaded"} {
+	for _, step := range []string{"copying the last messages", "loading", "loaded"} {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()
 			s := newNode(t)
@@ -136,7 +136,7 @@ func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 					}
 				}))
 				defer l.close()
-				saved, nodes, err := l.closeAndSave(t.Context(), p.selection)
+				saved, nodes, err := l.closeAndSave(t.Context(), s.info(), p.selection)
 				if err == nil {
 					err = l.replaceLog(t.Context(), saved, nodes) // With the context that Erase gives it, a goroutine would outlast the test.
 				}
@@ -181,14 +181,81 @@ func TestInterruptedErasureOpensTheLogAgain(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
 	p := s.plant()
+	for _, step := range []string{"copying", "copying the last messages"} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		_, err := Erase(ctx, s.Address, p.selection, false, at(step, interrupt))
+		mustFail(t, err, "nothing was changed")
+		s.mustHave(p.all)
+		if l := s.link(); l.call(t.Context(), "INFO", l.helperStream(), nil, nil) == nil {
+			t.Errorf("the backup stays after an interrupt while %s", step)
+		}
+	}
 	ctx, interrupt := context.WithCancel(t.Context())
-	_, err := Erase(ctx, s.Address, p.selection, false, at("copying", interrupt))
-	mustFail(t, err, "nothing was changed")
-	s.mustHave(p.all)
-	ctx, interrupt = context.WithCancel(t.Context())
-	_, err = Erase(ctx, s.Address, p.selection, false, at("loading", interrupt))
+	_, err := Erase(ctx, s.Address, p.selection, false, at("loading", interrupt))
 	mustFail(t, err, "the log no longer has the messages")
 	s.mustHave(p.kept)
+}
+
+func TestLogTakesMessagesWhileAnErasureCopiesIt(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) site{"packed": newNode, "unpacked": newUnpackedNode} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t)
+			p := s.plant()
+			r := must(Erase(t.Context(), s.Address, p.selection, false, at("copying", func() {
+				storetest.Append(t, p.comet, "/a/secret-room/late", "erased too")
+				storetest.Append(t, p.comet, "/a/x", "kept")
+				p.kept = append(p.kept, s.records()[8])
+			})))
+			if r.Messages != 4 {
+				t.Errorf("got %+v, want 4 messages", r)
+			}
+			s.mustHave(p.kept)
+			s.mustLack(p.traces...)
+		})
+	}
+}
+
+// At the step "copying", the log drops records that have yet to be copied. At the step "checking", it drops copied ones.
+func TestErasureDoesNotBringBackWhatAFullLogHasDroppedMeanwhile(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"copying", "checking"} {
+		t.Run(step, func(t *testing.T) {
+			t.Parallel()
+			s := newUnpackedNode(t)
+			c := s.fill(3000, func(c *jetstream.Config) { c.MaxBytes = 256 << 10 })
+			all := s.records()
+			var later []store.Entry
+			for i := range len(all) * 3 / 4 {
+				later = append(later, entry(3000+i))
+			}
+			selection := Selection{Positions: []uint64{all[len(all)-1].Position}}
+			r := must(Erase(t.Context(), s.Address, selection, false, at(step, func() {
+				appendAll(t, c, later)
+				all = s.records()
+			})))
+			if r.Messages != 1 {
+				t.Errorf("got %+v, want 1 message", r)
+			}
+			s.mustHave(slices.DeleteFunc(all, func(r store.Record) bool { return r.Position == selection.Positions[0] }))
+		})
+	}
+}
+
+// The other command has saved the log without other messages, and was then killed.
+func TestErasureDoesNotContinueTheBackupOfAnother(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p := s.plant()
+	_, err := Erase(t.Context(), s.Address, p.selection, false, at("closing the store", func() {
+		other := s.adoptingLink()
+		mustDo(t, other.noteErasure(s.info()))
+		must(other.createHelper(t.Context(), []string{other.savingSubject()}, 1))
+		mustDo(t, other.savePart(t.Context(), &savedLog{}, other.savingSubject(), other.contents(t.Context(), s.info()), Selection{}))
+	}))
+	mustFail(t, err, errOtherBackup.Error()+"; nothing was changed")
+	s.mustHave(p.all)
 }
 
 func TestErasureClaimsALogAndSavesItInManyChunks(t *testing.T) {
@@ -269,7 +336,7 @@ func TestErasureKeepsAMessageThatCameAfterTheClosing(t *testing.T) {
 	t.Parallel()
 	s := newUnpackedNode(t)
 	p, l := s.plant(), s.link()
-	must(Erase(t.Context(), s.Address, p.selection, false, at("copying", func() {
+	must(Erase(t.Context(), s.Address, p.selection, false, at("copying the last messages", func() {
 		must(l.conn.Request(s.info().Config.Subjects[0], []byte("late"), storetest.Patience))
 	})))
 	if got := s.records(); len(got) != 5 || string(got[4].Message) != "late" {
@@ -314,11 +381,11 @@ func TestSuspendedErasureWritesNeitherIntoTheLogNorIntoAnotherBackup(t *testing.
 	p, suspended, other := s.plant(), s.link(), s.link()
 	resume := func() {
 		t.Helper()
-		mustFail(t, suspended.addToGuard(t.Context(), 1, &nats.Msg{Header: nats.Header{}, Data: []byte("chunk")}), errInterfered.Error())
+		mustFail(t, suspended.addToGuard(t.Context(), 1, &nats.Msg{Subject: suspended.guardSubjects()[0], Header: nats.Header{}}), errInterfered.Error())
 	}
 	resume()
 	s.mustHave(p.all)
-	saved, _, err := other.closeAndSave(t.Context(), p.selection)
+	saved, _, err := other.closeAndSave(t.Context(), s.info(), p.selection)
 	mustDo(t, err)
 	resume()
 	mustDo(t, other.completeSaved(t.Context(), saved)) // It repeats this after a lost response.

@@ -21,11 +21,16 @@ var (
 // contents returns the log as far as info knows it. Reading it fails if a record is missing that has not expired, and that the
 // store did not know as lost.
 func (l *link) contents(ctx context.Context, info *js.StreamInfo) contents {
+	return l.contentsAfter(ctx, info, 0)
+}
+
+// contentsAfter continues a copy that has the records up to a sequence number.
+func (l *link) contentsAfter(ctx context.Context, info *js.StreamInfo, copied uint64) contents {
 	h := headerOf(info)
 	return contents{h, func(visit func(record) error) error {
 		var r record
-		hasBegun, lost := false, uint64(0)
-		for at := h.First - 1; at < h.Last; {
+		hasBegun, lost := copied >= h.First, uint64(0)
+		for at := max(copied, h.First-1); at < h.Last; {
 			part, expired, err := l.readPart(ctx, h, at)
 			if err != nil {
 				return err
@@ -104,12 +109,17 @@ func (l *link) askAbout(ctx context.Context, h header) (*js.StreamInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+	return info, h.checkIsStill(info)
+}
+
+// checkIsStill fails unless a log, which may be nil, still has the records that the header describes, as far as they have not expired.
+func (h header) checkIsStill(info *js.StreamInfo) error {
 	if info == nil || info.Config.Metadata[natslog.LogKey] != h.Metadata[natslog.LogKey] {
-		return nil, errReplaced
+		return errReplaced
 	}
 	before, _ := h.jumps()
 	if now, _ := natslog.ParseJumps(info.Config); now.HasReverted(info, before.PositionAfter(h.Last)) {
-		return nil, errReplaced
+		return errReplaced
 	}
-	return info, nil
+	return nil
 }

@@ -45,16 +45,26 @@ func (l *link) addGuard(ctx context.Context, replicas int) (int, error) {
 	} else if guard != nil && guard.Config.Replicas >= replicas {
 		return guard.Config.Replicas, nil
 	}
-	if err := l.delete(ctx, l.helperStream()); err != nil { // a command that was killed may have left its trial load
+	if l.guardBytes > 0 { // The helper stream has most of an erasure's backup already.
+		return replicas, l.call(ctx, "UPDATE", l.helperStream(), l.helperConfig(l.guardSubjects(), replicas), nil)
+	}
+	return l.createHelper(ctx, l.guardSubjects(), cmp.Or(replicas, l.NewStream(0).Replicas))
+}
+
+func (l *link) helperConfig(subjects []string, replicas int) js.StreamConfig {
+	return js.StreamConfig{Name: l.helperStream(), Subjects: subjects, Replicas: replicas, MaxBytes: max(1024, l.guardBytes), Discard: js.DiscardNew}
+}
+
+// createHelper replaces what a killed command may have left, and returns the number of replicas.
+func (l *link) createHelper(ctx context.Context, subjects []string, replicas int) (int, error) {
+	if err := l.delete(ctx, l.helperStream()); err != nil {
 		return 0, err
 	}
-	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: l.guardSubjects(), Replicas: cmp.Or(replicas, l.NewStream(0).Replicas), MaxBytes: max(1024, l.guardBytes), Discard: js.DiscardNew}
-	err := l.call(ctx, "CREATE", cfg.Name, cfg, nil)
+	err := l.call(ctx, "CREATE", l.helperStream(), l.helperConfig(subjects, replicas), nil)
 	if natslog.HasCode(err, natslog.CodeNotClustered) {
-		cfg.Replicas = 1
-		err = l.call(ctx, "CREATE", cfg.Name, cfg, nil)
+		return 1, l.call(ctx, "CREATE", l.helperStream(), l.helperConfig(subjects, 1), nil)
 	}
-	return cfg.Replicas, err
+	return replicas, err
 }
 
 // awaitNodes returns the nodes that have joined the guard, when they are all, or a majority if that is enough. The log's leader
