@@ -62,7 +62,9 @@ func audit(t *testing.T, seed uint64, cometds []string, events story) {
 		proc.KeepsInterfaces(t)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	s, l := newSite(t, events.storeNodes), newLedger(t, seed)
+	// An unpacked log gets packs too if it is moved, or if messages are erased from it.
+	isUnpacked := seed%4 >= 2
+	s, l := newSite(t, events.storeNodes, isUnpacked), newLedger(t, seed)
 	devices := newDevices(s, l, random, cometds, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {

@@ -65,18 +65,25 @@ func (s *server) kill()          { s.process.Kill() }
 func (s *server) freeze()        { s.process.Signal(syscall.SIGSTOP) }
 func (s *server) thaw()          { s.process.Signal(syscall.SIGCONT) }
 
-func newSite(t *testing.T, storeNodes int) *site {
+func newSite(t *testing.T, storeNodes int, isUnpacked bool) *site {
 	s := &site{Cloud: cloud.New(t), t: t}
 	s.APIToken = strings.Repeat("t", 40)
 	s.BackendSecret = "whsec_" + base64.StdEncoding.EncodeToString([]byte(s.Secret))
 	s.startStore(storeNodes)
-	s.startComets()
-	s.startBalancer()
-	for _, m := range s.comets {
-		proc.Until(t, *patience, m.name+" reads the store", func() error {
-			_, err := s.readLog(m.addr)
-			return err
-		})
+	start := func() {
+		s.startComets()
+		s.startBalancer()
+		for _, m := range s.comets {
+			proc.Until(t, *patience, m.name+" reads the store", func() error {
+				_, err := s.readLog(m.addr)
+				return err
+			})
+		}
+	}
+	if isUnpacked {
+		cloud.Unpacked.Create(t, s.nodes[0].addr, s.Secret, start)
+	} else {
+		start()
 	}
 	return s
 }
