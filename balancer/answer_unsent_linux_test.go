@@ -119,7 +119,8 @@ func TestLongBayeuxResponseGetsNoUnsentLimit(t *testing.T) {
 	if _, err := io.CopyN(io.Discard, body, 2*handlerUnsent); err != nil {
 		t.Fatal(err)
 	}
-	if got := peerOption(t, client.LocalAddr(), client.RemoteAddr(), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT); got != 0 {
+	// A socket without a limit has 0, or -1 if its listener also takes Multipath TCP.
+	if got := peerOption(t, client.LocalAddr(), client.RemoteAddr(), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT); got > 0 {
 		t.Errorf("the limit is %d, want none", got)
 	}
 }
