@@ -16,18 +16,35 @@
 // A poll that the comet already holds is ended where that cannot lose a message (idle.go). After three quarters of the time, the
 // comet can no longer put a release off, and the remaining tunnels are closed gradually, without turns. Shortly before the deadline, the
 // owner ends the held polls, and polls need no turn either. The drain is done when no client is left, none is on its way, and none can
-// still come back. Each client counts once (count.go).
+// still come back. Each client counts once (count.go), and a balancer counts only the denied handshakes that pass through it.
+//
+// At most as many clients are on their way as the other comets can take in a second, and at most 8 more than have got a new session
+// in the last second. If all moves of sessions hang for 2 s, one more is tried, and the drain goes on while each takes less than a
+// second. A dozen hanging moves can still delay the others, which are served as usual meanwhile. A drain that resumes from a pause
+// after three quarters of its time begins anew.
+//
+// A client leaves when it has its queued messages: a poller at its next poll, or once it has acknowledged all messages if it
+// acknowledges, and a tunnel when the client has received all that was sent and the comet holds its connect. The old session is
+// ended 2 s later, so that a publish on its way there succeeds (disconnect.go). Idle polls are not ended behind a proxy, which
+// the balancer assumes if its health checks reach the comet from another port.
+//
+// The wait for pollers to come back runs from the last poll, or from the start of the drain, and lasts at least [Grace]. A comet that
+// moves sessions reports how long its pollers may pause, leaving out those that connect without a balancer. A wait beyond 10 s is
+// limited to the drain time. With shared sessions nobody comes back, because the next poll goes to another server.
 //
 // # A rebalancing
 //
 // A rebalancing goes in rounds. It counts the clients (census.go), plans the moves (package rebalanceplan), and takes clients off
 // the fuller comets as a drain does, but forces nobody. Those comets still take new sessions, so each client gets a ticket
 // that names its next comet (rebalance_ticket.go). An operator begins a rebalancing, or an uneven load does (rebalance_watch.go).
+// The plan moves the fewest clients that give every comet its exact share. If a comet puts off the release of a tunnel for 5 s, that
+// client stays, and another may go in its place.
 //
 // # Other balancers
 //
 // Each balancer drains its own clients. It sends the others its orders and its progress (peers.go), and only one of them
-// rebalances at a time (rebalance_peers.go).
+// rebalances at a time (rebalance_peers.go). The machines' clocks decide between two orders only if their balancers had never been in
+// contact (package drainorders).
 //
 // # What the owner must do
 //
