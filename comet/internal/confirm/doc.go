@@ -5,8 +5,8 @@
 // bytes that it never passes on, and a browser answers pings for a frozen page whose messages it later discards.
 //
 // Over HTTP, messages leave only in the responses to polls, so a reply is always behind them, and the next connect shows
-// whether that poll has failed (poll.go). On a WebSocket, the comet answers the held connect early, within a [Budget]. The
-// failure is then the end of the WebSocket.
+// whether that poll has failed (poll.go). On a WebSocket, the comet answers the held connect early, within a [Budget]. Beyond
+// that, the reply comes later, at the latest at the connect's timeout. The failure is then the end of the WebSocket.
 //
 // # Planned restarts
 //
