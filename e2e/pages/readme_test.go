@@ -80,7 +80,7 @@ func TestFailoverOfAGuardedService(t *testing.T) {
 	proc.Repeats(t, "TestGuardedComets of package chaos")
 	proc.NeedMachine(t)
 	a := &application{page: open(t, "reference/tools.md", "85"), env: []string{"HALLEY_API_TOKEN=" + strings.Repeat("t", 32)}}
-	blocks := a.blocks("## Rules for --publish-with")
+	blocks := a.blocks("## Rules for --publish-with")[1:] // The first block needs Redis.
 	start := strings.NewReplacer("victim=$!", "true", "balancer --listen", "balancer --admin 127.0.0.1:9090 --listen").Replace(blocks[0])
 	victim := a.doBlocks([]string{start})[0]
 	a.awaitTwoServers()

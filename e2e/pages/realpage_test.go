@@ -20,20 +20,20 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-const realPageHeading = "## Test your real page"
+const realPageHeading = "## Test a real page"
 
-// withPageScript saves the guide's script beside its library. The browser keeps its profile in the folder that is returned.
+// withPageScript saves the manual's script beside its library. The browser keeps its profile in the folder that is returned.
 func withPageScript(t *testing.T) (a *application, profiles string) {
 	t.Helper()
 	peer.Need(t, "browser")
 	proc.KeepsInterfaces(t)
 	browser, _ := testenv.Browser()
 	profiles = filepath.Dir(testenv.SocketPath(t)) // Chromium puts a socket there.
-	a = &application{page: open(t, "failover.md", "0"), env: []string{"CHROMIUM=" + browser, "TMPDIR=" + profiles}}
+	a = &application{page: open(t, "reference/tools.md", "0"), env: []string{"CHROMIUM=" + browser, "TMPDIR=" + profiles}}
 	script := strings.TrimSpace(a.blocks(realPageHeading)[0])
 	project, _ := filepath.Abs("../../testdata/clients/browser")
 	if linted, err := os.ReadFile(filepath.Join(project, "page.mjs")); !strings.Contains(string(linted), script) {
-		t.Fatalf("the guide's script differs from page.mjs in %s: %v", project, err)
+		t.Fatalf("the manual's script differs from page.mjs in %s: %v", project, err)
 	}
 	if err := errors.Join(
 		os.WriteFile(filepath.Join(a.dir, "page.mjs"), []byte(script), 0o600),

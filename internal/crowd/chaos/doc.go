@@ -14,14 +14,18 @@
 //
 // A client is one goroutine and one connection. When its connection or session ends, it imitates a known
 // client (see [Like]): when it tries again, when it handshakes anew, and when it gives up for good. It
-// subscribes to its room anew with each new session, as applications do.
+// subscribes to its room anew with each new session, as applications do. After a request without a response, CometD's
+// clients retry after 1 s, then 2 s and so on, up to 60 s in JavaScript and 30 s in Java. Faye's retries after 5 s and repeats
+// its poll unchanged. The time for which a server holds that poll does not count as time away, unless messages were overdue.
 //
 // A publisher is a client that publishes. Messages are due on a fixed schedule, whatever the server does. A
 // publisher without a session holds its messages back, like an application that must not lose any. All
-// times are measured from when a message was due, so they include that wait.
+// times are measured from when a message was due, so they include that wait. A publisher that polls waits for each
+// response, and then sends all messages that have become due in one request.
 //
 // With [Config.PublishWith], a command takes the place of all publishers, and each line that it is given counts as taken
-// (run_command.go).
+// (run_command.go). The command has fallen behind if it is still running [Config.Late] after its last line, and that line has not
+// arrived. Within Config.Grace, the run also waits until each room's last line has reached a client.
 //
 // Each command of [Config.SubscribeWith] is a real client, of which only the output is known (real_client.go). The other clients are
 // called imitations then. Probes must pass through all commands before the clock starts (run_trial.go).

@@ -1,5 +1,5 @@
 // @ts-check
-// This is the script of docs/failover.md, here for the linter and the type checker. A test compares the two.
+// This is the script of docs/reference/tools.md, here for the linter and the type checker. A test compares the two.
 import {chromium} from 'playwright-core';
 
 process.stdin.resume().on('end', () => process.exit()); // The input ends if comet chaos is killed.
