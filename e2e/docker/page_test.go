@@ -22,7 +22,7 @@ import (
 // It returns that token.
 func (p *project) checkAdmin() string {
 	p.t.Helper()
-	command := findInFile(p.t, "../../README.md", `(docker compose exec balancer /balancer page .*)`)
+	command := findInFile(p.t, "../../docs/reference/compose.md", `(docker compose exec balancer /balancer page .*)`)
 	link := p.shell(strings.NewReplacer("docker compose", strings.Join(p.words, " "), " exec ", " exec -T ").Replace(command))
 	base, escaped, _ := strings.Cut(link, "/#token=")
 	token, err := url.QueryUnescape(escaped)

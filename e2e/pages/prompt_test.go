@@ -21,29 +21,27 @@ func TestClusterStartsAndStopsInOneShell(t *testing.T) {
 	testenv.Need(t, "zsh")
 	// This zsh reads its input as at a stock prompt, but leaves the terminal alone.
 	for _, shell := range []string{"bash", "zsh --no-rcs --interactive --no-zle --no-monitor --no-bg-nice"} {
-		for name, heading := range map[string]string{"../README.md": "## Drain a server", "try.md": "## Restart a comet"} {
-			t.Run(strings.Fields(shell)[0]+heading[2:], func(t *testing.T) {
-				t.Parallel()
-				p := open(t, name, "86")
-				stop := stopCommand.FindStringSubmatch(p.text)
-				if stop == nil {
-					t.Fatal("the page does not say how to stop its processes")
+		t.Run(strings.Fields(shell)[0], func(t *testing.T) {
+			t.Parallel()
+			p := open(t, "try.md", "86")
+			stop := stopCommand.FindStringSubmatch(p.text)
+			if stop == nil {
+				t.Fatal("the page does not say how to stop its processes")
+			}
+			prompt := p.run(shell)
+			t.Cleanup(func() { killJobs(prompt) })
+			enter := func(lines string) {
+				if err := prompt.Send(p.here(lines)); err != nil {
+					t.Fatal(err)
 				}
-				prompt := p.run(shell)
-				t.Cleanup(func() { killJobs(prompt) })
-				enter := func(lines string) {
-					if err := prompt.Send(p.here(lines)); err != nil {
-						t.Fatal(err)
-					}
-				}
-				enter(p.blocks(heading)[0])
-				p.awaitTwoServers()
-				enter(stop[1] + " && wait && exit")
-				if status := prompt.Wait(proc.Patience); status != 0 {
-					t.Errorf("%s: got status %d, want 0", stop[1], status)
-				}
-			})
-		}
+			}
+			enter(p.blocks("## Restart a comet")[0])
+			p.awaitTwoServers()
+			enter(stop[1] + " && wait && exit")
+			if status := prompt.Wait(proc.Patience); status != 0 {
+				t.Errorf("%s: got status %d, want 0", stop[1], status)
+			}
+		})
 	}
 }
 

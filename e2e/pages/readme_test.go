@@ -32,27 +32,19 @@ func TestReadmeBalancesExistingServers(t *testing.T) {
 	})
 }
 
-func TestReadmeFailoverWorksTwice(t *testing.T) {
+// docs/try.md has its reader kill a comet, start it again and kill one once more. The test sends the requests of the page's buttons.
+func TestDemoFailoverWorksTwice(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "curl")
-	a := &application{page: open(t, "../README.md", "0")}
-	blocks := a.blocks("## Test failover")
-	a.startDemo(blocks[0])
-	// It keeps the README's number of clients, because a comet that has just started may get none of a dozen.
+	a := &application{page: open(t, "try.md", "0")}
+	a.startDemo(a.blocks("## Start the demo")[0])
+	const post = "curl -fsS -X POST http://127.0.0.1:8080/demo/comets/comet-1"
+	// It keeps the default number of clients, because a comet that has just started may get none of a dozen.
+	const chaos = "comet chaos http://127.0.0.1:8080/cometd --resume --duration 10s --expect 'hit>0' --rate 10" +
+		" --at 3s '" + post + "/kill' --at 7s '" + post + "/start'"
 	for range 2 {
-		a.reports(commands(blocks[1])[0]+" --expect 'hit>0' --rate 10", "The audit of durable channels passed")
+		a.reports(chaos, "The audit of durable channels passed")
 	}
-}
-
-func TestReadmeDrainMovesClients(t *testing.T) {
-	proc.NeedMachine(t)
-	a := &application{page: open(t, "../README.md", "83")}
-	blocks := a.blocks("## Drain a server")
-	a.doBlocks(blocks[:1])
-	a.awaitTwoServers()
-	steps := commands(blocks[1])
-	a.reports(steps[0]+" --expect missed=0"+fewerClients, "continued on another comet")
-	a.succeeds(steps[1])
 }
 
 // The commands of docs/try.md work in the order in which they are shown.
