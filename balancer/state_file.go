@@ -24,6 +24,7 @@ import (
 // backlog of a handover. Undrains are saved too, and all orders keep their stamps, so the later order wins when the
 // balancer meets its peers again. Sessions are in the file only from a stop until the next start, so a crash brings
 // back no outdated ones. A failure to read or write the file is only logged, because the balancer must serve.
+// The header has a version. During a handover, only the process that serves writes the file.
 
 const (
 	stateVersion = 1

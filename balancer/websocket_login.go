@@ -8,7 +8,8 @@ import (
 
 // This file makes sure that a new session gets the client's present login. A server takes the login from the upgrade request, whose
 // cookies and proxy headers may belong to a user who has since logged out. Halley's comets judge a repeated upgrade by its age. Other
-// servers cannot, so the client has to open a new WebSocket for them.
+// servers cannot, so the client has to open a new WebSocket for them. That applies to an upgrade without cookies too, because
+// the login may be in a sign-on proxy's header.
 
 // isUpgradeOutdated reports whether the upgrade request is too old to begin a session at another server.
 func (s *webSocket) isUpgradeOutdated() bool {

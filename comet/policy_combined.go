@@ -124,6 +124,7 @@ func (p policyPair) PrepareSubscribes(s *Session, channels []string, m *Message)
 }
 
 // renewToken takes only the claims that the other policy has seen in CanHandshake, which is not called again.
+// CanHandshake expects a new session.
 func (p policyPair) renewToken(s *Session, m *Message, channels []string) (any, Decision) {
 	m.SetValue(installed.SameClaims{}, true)
 	prepared, d := p.checks.RenewToken(s, m, channels)

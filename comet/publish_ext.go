@@ -56,7 +56,8 @@ type extMember struct {
 }
 
 // withoutPrivateExt returns a publish without the members of its ext that are meant only for this comet. clientExt is the ext
-// as a remote client sent it, or empty. The function never changes m, which a listener may have kept.
+// as a remote client sent it, or empty. The function runs after the listeners and extensions, which may check those members.
+// It never changes m, which a listener may have kept.
 func (s *Server) withoutPrivateExt(m *bayeux.Message, clientExt bayeux.RawJSON) *bayeux.Message {
 	isPrivate := map[string]bool{}
 	clientExt.Members(func(name string, _ bayeux.RawJSON) {

@@ -11,6 +11,7 @@ import (
 )
 
 // This file confirms a publish only when the working links have written it, so that the message survives the death of this process.
+// It does not wait until the other comets have the message, which would cost a round trip.
 
 // forwardTimeout bounds that wait. A link that has exceeded it is late, and is not waited for until it has caught up.
 const forwardTimeout = 100 * time.Millisecond
@@ -41,7 +42,8 @@ type confirmation struct {
 }
 
 // ForwardToPeers calls queue, which sends with [Server.SendToPeers] and must not block, and then writes to the links if nobody else
-// does. A following [Server.AwaitPeers] then rarely has to wait. Package seti calls both.
+// does. A following [Server.AwaitPeers] then rarely has to wait. For a single message, waking a goroutine and waiting for it
+// would cost more than the writes. Package seti calls both.
 func (s *Server) ForwardToPeers(queue func()) {
 	if links := &s.forwarding.flusher; links.Borrow() {
 		defer links.Return()

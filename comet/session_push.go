@@ -13,7 +13,8 @@ import (
 // counting session does not rewind its durable cursors or repeat its revocations, as other sessions do.
 //
 // The comet decides when an acknowledgement is due, because it knows its limits. It asks for one by answering the held
-// connect: that reply follows the messages, and the client's next connect has their count.
+// connect: that reply follows the messages, and the client's next connect has their count. Balancers thus need no new kind
+// of message.
 
 const (
 	// pushField is the field of halley.session with which a handshake offers to count, and its reply accepts.

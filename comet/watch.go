@@ -10,7 +10,7 @@ import (
 // A watcher is the session of an operator who has the API token, as `comet sub --api` opens it. It may subscribe to any
 // broadcast channel or pattern, and do nothing else. The application does not see it: no policy, extension or listener is
 // called for it, so it has no user and is absent from presence. Each of its requests must carry the token, so its
-// clientId alone is worthless.
+// clientId alone is worthless. Otherwise it is an ordinary session, and so needs no transport, routing or resuming of its own.
 
 // isClient reports whether the session belongs to the application, which is true of all but other comets and watchers.
 func (s *session) isClient() bool { return !s.peer && !s.watcher }

@@ -1,5 +1,6 @@
 // Package concurrency limits the logins in progress at one server, so that the server does not end up working only for clients
 // that have given up. The limit follows how much the server gets done. It does not fall because logins are slow or fail.
+// Hanging users, a slow identity provider and distance all raise latency, and a lower limit helps against none of them.
 //
 // # Places
 //

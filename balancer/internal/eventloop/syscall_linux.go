@@ -33,7 +33,9 @@ func rawWake(fd int) {
 	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&one)), uintptr(len(one)))
 }
 
-// pollReadyEvents fetches the ready events without blocking.
+// pollReadyEvents fetches the ready events without blocking. A loop waits in Go's poller instead, because blocking in epoll_wait
+// costs a fifth more CPU time. A raw epoll_wait, of which the scheduler is not told, would lower latency. But it needs a higher
+// GOMAXPROCS, which costs throughput under a CPU quota.
 func pollReadyEvents(epoll int, events []unix.EpollEvent) (int, error) {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])),
 		uintptr(len(events)), 0, 0, 0)

@@ -8,7 +8,8 @@ import (
 
 // The kernel would enlarge a download's receive buffer to many megabytes, which the server fills as soon as the client is behind.
 // A near server needs no such buffer to be fast. A distant server does need it, and gets no limit. The limit is never raised, because
-// the connection's next client may be one that never reads.
+// the connection's next client may be one that never reads. It is set before the client is behind, because TCP cannot take back a
+// window that it has offered.
 const (
 	// downloadBuffer is the largest receive buffer that a program gets if net.core.rmem_max has its traditional value.
 	downloadBuffer = 416 << 10

@@ -3,6 +3,7 @@
 // There is one rule. A message is confirmed by the connect that follows the reply behind it, and a client that returns from a
 // failure with an unconfirmed message must handshake. Nothing less proves that a page has a message: a proxy acknowledges
 // bytes that it never passes on, and a browser answers pings for a frozen page whose messages it later discards.
+// The session ends when its client returns, and not at the failure, so that a closed tab does not count as a session that was cut.
 //
 // Over HTTP, messages leave only in the responses to polls, so a reply is always behind them, and the next connect shows
 // whether that poll has failed (poll.go). On a WebSocket, the comet answers the held connect early, within a [Budget]. Beyond

@@ -9,7 +9,8 @@ import (
 )
 
 // An attempt lasts from a claim to the cut. Until the cut, the old comet queues all of the session's messages. So it can
-// reopen the move for another claim, or take the session back, and nothing is lost.
+// reopen the move for another claim, or take the session back, and nothing is lost. All that can be checked is therefore
+// checked before the cut.
 
 const (
 	// maxAttempts is how many attempts follow one release.

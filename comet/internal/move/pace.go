@@ -6,7 +6,8 @@ import (
 )
 
 const (
-	// A pace allows firstLimit moves at once in the beginning, and later between minLimit and maxLimit.
+	// A pace allows firstLimit moves at once in the beginning, and later between minLimit and maxLimit. Without minLimit, moves that
+	// hang would hold up all others. A small backend is protected where it is asked (comet/backend/lane_gate.go).
 	minLimit, firstLimit, maxLimit = 8, 16, 256
 	// promptTime is the time within which a move has to end to show that the comets could do more.
 	promptTime = 2 * time.Second
