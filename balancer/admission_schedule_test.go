@@ -208,7 +208,7 @@ func (w workload) compareWithControl(t *testing.T) {
 	}
 }
 
-// The log of this test has the table in docs/reference/performance.md.
+// The log of this test has the table "Slow logins" in testdata/bench/README.md.
 func TestAdmissionOfCrowds(t *testing.T) {
 	testenv.LongSimulation(t)
 	const atOnce = 5000

@@ -23,12 +23,11 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	for name, text := range texts {
 		for _, written := range relativeLinks(text) {
 			target, fragment := resolveLink(name, written)
-			page, is := texts[target]
-			if !is {
-				if _, err := os.Stat(path.Join(root, target)); err != nil || fragment != "" {
-					t.Errorf("%s links to %s, which is no page or file", name, written)
-				}
-			} else if fragment != "" && !hasHeading(page, fragment) {
+			_, err := os.Stat(path.Join(root, target))
+			canHaveHeadings := path.Ext(target) == ".md"
+			if err != nil || (fragment != "" && !canHaveHeadings) {
+				t.Errorf("%s links to %s, which is no page or file", name, written)
+			} else if fragment != "" && !hasHeading(readFile(t, target), fragment) {
 				t.Errorf("%s links to %s, and %s has no such heading", name, written, target)
 			}
 		}

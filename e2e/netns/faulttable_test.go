@@ -16,7 +16,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// faultRow is one row of the fault table in docs/reference/performance.md. testdata/bench/README.md has the method.
+// faultRow is one row of the fault table in testdata/bench/README.md, which also has the method.
 type faultRow struct {
 	name       string
 	lasts      time.Duration // from the fault to the end of publishing

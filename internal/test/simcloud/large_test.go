@@ -19,7 +19,7 @@ func TestLargeCloudsConverge(t *testing.T) {
 	converge(t, "50 comets", 50, time.Second, 35*time.Second)
 }
 
-// TestFiguresOfClouds prints the figures of docs/reference/performance.md. They are counts and virtual times, which the load of
+// TestFiguresOfClouds prints the figures of testdata/bench/README.md. They are counts and virtual times, which the load of
 // the machine does not change. It reads the memory of the process, so nothing runs beside it.
 func TestFiguresOfClouds(t *testing.T) {
 	for _, n := range []int{5, 20, 50} {
