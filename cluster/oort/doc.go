@@ -84,7 +84,9 @@
 //   - Before 4.0.5, oortSecret has SHA-1. Both digests are accepted. SHA-1 is offered only after SHA-512 of each secret
 //     was refused, and not to a comet that is known by gossip.
 //   - Before 3.0.9, the join has no oortId. That of the handshake counts. Such a server sends its components' state
-//     only for a join, so ours is repeated for a new component, and by [Cloud.RepeatJoin].
+//     only for a join, so ours is repeated for a new component, and by [Cloud.RepeatJoin]. Version 3.0.9 has the same habit,
+//     but cannot be told from later ones, so it gets no repeated join.
+//   - Before 3.1.8, and in 4.0.0 to 4.0.2, Seti only adds the users of a server's list, and never removes any.
 //   - When the session of a killed comet expires, CometD 2 disconnects the link that serves its successor, and links
 //     again only after a handshake. So the link to a server that is not Halley's shakes hands anew if that server goes on
 //     answering without a link back: [Config.JoinRetry] after its goodbye, and [Config.MaxNetworkDelay] after a handshake.

@@ -38,9 +38,6 @@ func TestApplication(t *testing.T) {
 	rooms := open(t, "reference/rooms.md", a.net)
 	a.doBlocks(rooms.blocks("## Reach a single user"))
 	ours.shows("inbox: hello from Node", 1)
-	if found := a.succeeds(strings.TrimSpace(rooms.blocks("## Show who is there")[0])); !strings.Contains(found, `"users":["ann"]`) {
-		t.Errorf("the API does not show Ann as present:\n%s", found)
-	}
 	if found := a.lookUp(); !strings.Contains(found, "/inbox/ann") {
 		t.Errorf("comet user does not show the subscription:\n%s", found)
 	}

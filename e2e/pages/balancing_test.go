@@ -37,6 +37,40 @@ func TestRestartSteps(t *testing.T) {
 	}
 }
 
+// The commands of docs/reference/drains.md even out the load, and end a drain by its server's URL.
+func TestDrainCommands(t *testing.T) {
+	t.Parallel()
+	p := open(t, "reference/drains.md", "86")
+	startTwoServers(t, p)
+	p.run("balancer --listen 127.0.0.1:8080 --admin 127.0.0.1:9090 --comets http://10.0.0.1:8080,http://10.0.0.2:8080")
+	p.awaitTwoServers()
+	p.followConsole(p.blocks("## Even out the load")[0])
+	if output, status := p.runToEnd("balancer drain http://10.0.0.1:8080 --admin 127.0.0.1:9090"); status != 0 {
+		t.Fatalf("got status %d from the drain, want 0:\n%s", status, output)
+	}
+	p.followConsole(p.blocks("## Retire a server")[0])
+	p.awaitTwoServers()
+}
+
+// The blocks that show the balancer's defaults have the values of its example file.
+func TestShownDefaults(t *testing.T) {
+	t.Parallel()
+	for _, shown := range []struct{ page, heading string }{
+		{"reference/health-checks.md", "## Tune the checks"},
+		{"reference/routing.md", "## How a client stays with its server"},
+		{"reference/routing.md", "## Where new sessions go"},
+	} {
+		p := open(t, shown.page, "0")
+		example, _ := p.runToEnd("balancer config --example")
+		for _, line := range commands(p.blocks(shown.heading)[0]) {
+			setting, _, _ := strings.Cut(line, "#")
+			if !strings.Contains(example, "\n#"+strings.TrimSpace(setting)+"\n") {
+				t.Errorf("%s: got %q, want the default of balancer config --example", shown.page, setting)
+			}
+		}
+	}
+}
+
 func startTwoServers(t *testing.T, p *page) {
 	c := cloud.New(t)
 	c.Comet("a", "--listen", p.here("10.0.0.1:8080"))

@@ -29,7 +29,7 @@ func TestBehindAProxy(t *testing.T) {
 	p.file(blocks[0])
 	p.run(blocks[1])
 	p.awaitListener("127.0.0.1:8080")
-	p.followConsole(blocks[2])
+	p.awaitTwoServers()
 	p.writeNginxMain("front.conf")
 	for proxy, arguments := range map[string]string{"HAProxy": " -db -f front.cfg", "nginx": " -p . -e stderr -c main.conf"} {
 		for _, path := range []string{"/app/", peer.WebappPath} {

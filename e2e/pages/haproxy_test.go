@@ -19,7 +19,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// The three configurations of the page do the same: CometD's client comes in by HTTP and WebSocket, with TLS and
+// The two configurations of the page do the same: CometD's client comes in by HTTP and WebSocket, with TLS and
 // without, and stays with its comet.
 func TestFromHAProxy(t *testing.T) {
 	p := open(t, "reference/from-haproxy.md", "67")
@@ -33,7 +33,6 @@ func TestFromHAProxy(t *testing.T) {
 
 	for _, of := range []struct{ heading, need, command string }{
 		{"### HAProxy", "haproxy", "%s -db -f haproxy.cfg"},
-		{"### nginx", "nginx", "%s -p . -e stderr -c main.conf"},
 		{"### Halley", "", "balancer --config halley.yaml"},
 	} {
 		t.Run(strings.TrimPrefix(of.heading, "### "), func(t *testing.T) {
@@ -50,7 +49,6 @@ func TestFromHAProxy(t *testing.T) {
 			if _, ok := p.file(p.blocks(of.heading)[0], certificates...); !ok {
 				t.Fatal("the block names no file")
 			}
-			p.writeNginxMain("nginx.conf")
 			front := p.run(of.command)
 			p.awaitListener("10.0.0.5:443")
 			for transport, url := range map[string]string{

@@ -58,12 +58,8 @@ func TestTryHalley(t *testing.T) {
 		return contains(subscriber.Log(), `/chat/demo {"user":"me","text":"hello"}`)
 	})
 
-	// Each command runs in a shell of its own, so the test does for the first comet what the end of its line does.
 	restart := a.blocks("## Restart a comet")
-	first := a.doBlocks([]string{strings.Replace(restart[0], " echo $! >a.pid", "", 1)})[0]
-	if err := os.WriteFile(filepath.Join(a.dir, "a.pid"), []byte(strconv.Itoa(first.PID())), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	a.startWithPIDFile(restart[:1])
 	a.awaitTwoServers()
 	a.reports(commands(restart[1])[0]+" --expect missed=0"+fewerClients, "continued on another comet")
 }
@@ -72,11 +68,26 @@ func TestFailoverOfAGuardedService(t *testing.T) {
 	proc.Repeats(t, "TestGuardedComets of package chaos")
 	proc.NeedMachine(t)
 	a := &application{page: open(t, "reference/tools.md", "85"), env: []string{"HALLEY_API_TOKEN=" + strings.Repeat("t", 32)}}
-	blocks := a.blocks("## Rules for --publish-with")[1:] // The first block needs Redis.
-	start := strings.NewReplacer("victim=$!", "true", "balancer --listen", "balancer --admin 127.0.0.1:9090 --listen").Replace(blocks[0])
-	victim := a.doBlocks([]string{start})[0]
+	setup := open(t, "reference/security.md", a.net).blocks("## A complete example")[:4]
+	setup[0] = strings.NewReplacer("(umask 077; ", "", "secret.txt)", "secret.txt").Replace(setup[0])
+	a.startWithPIDFile(setup)
 	a.awaitTwoServers()
-	a.reports(strings.Replace(commands(blocks[1])[0], "$victim", strconv.Itoa(victim.PID()), 1), "all came back")
+	test := a.blocks("## Rules for --publish-with")[1] // The first block needs Redis.
+	a.reports(commands(test)[0], "all came back")
+}
+
+// startWithPIDFile runs blocks whose first background process is to write a.pid. Each command runs in a shell of its own, so the
+// test writes that file itself.
+func (a *application) startWithPIDFile(blocks []string) {
+	a.tb.Helper()
+	var changed []string
+	for _, block := range blocks {
+		changed = append(changed, strings.Replace(block, " echo $! >a.pid", "", 1))
+	}
+	first := a.doBlocks(changed)[0]
+	if err := os.WriteFile(filepath.Join(a.dir, "a.pid"), []byte(strconv.Itoa(first.PID())), 0o600); err != nil {
+		a.tb.Fatal(err)
+	}
 }
 
 // commands returns the commands of a block, each on one line.

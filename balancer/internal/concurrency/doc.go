@@ -15,9 +15,23 @@
 //
 // A server has 16 places, and as many more as it has recently answered requests in the time of one login plus 2 s. By Little's
 // law, a server that queues logins then has a queue of a few seconds, and the window of one that works in parallel keeps growing.
+// For example, a busy server that completes 20 logins a second, each in 0.5 s, gets about 16 + 20 × 2.5 = 66 places.
 //
 // A server that accepts nobody gives no such measure. Usually its logins are slow or some of them hang, so the window opens by up
-// to 128 places. But if its last replies came late and in order, it is working off a backlog, and gets only a few requests.
+// to 128 places. But if its last replies came late and in order, it is working off a backlog, and gets as few as 4 requests.
+//
+// # Where the window works less well
+//
+// Until a server replies, a queue cannot be told from slow or hanging logins:
+//
+//   - If hundreds of clients come at once and each login takes seconds, they get in over several rounds, although the server could have
+//     taken them all at once.
+//   - Logins that gradually slow down to more than 5 s look like a queue. Until the crowd has thinned, the server may get only a few a second.
+//   - If the logins of hundreds of users hang, and others come only rarely, those others may wait for seconds, or have to try again.
+//   - If a server or its backend does fewer than about 5 logins a second, a crowd takes longer to get in than the server needs. If each
+//     login takes a second or more, or the backend times out, the crowd can overrun it.
+//   - If a server logs users in on the upgrade, and has more of them than it can take, a client that has a session but no cookie waits
+//     with the new users.
 //
 // # Goroutines and locks
 //
