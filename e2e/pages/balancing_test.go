@@ -40,7 +40,7 @@ func TestRestartSteps(t *testing.T) {
 // The commands of docs/reference/drains.md even out the load, and end a drain by its server's URL.
 func TestDrainCommands(t *testing.T) {
 	t.Parallel()
-	p := open(t, "reference/drains.md", "86")
+	p := open(t, "reference/drains.md", "89")
 	startTwoServers(t, p)
 	p.run("balancer --listen 127.0.0.1:8080 --admin 127.0.0.1:9090 --comets http://10.0.0.1:8080,http://10.0.0.2:8080")
 	p.awaitTwoServers()
