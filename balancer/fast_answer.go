@@ -14,11 +14,11 @@ import (
 )
 
 // OnAnswer is called with the whole answer of the comet.
-func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
+func (c *fastConn) OnAnswer(a upstream.Answer, answer, content []byte) {
 	l := c.loop
 	c.cometConn = nil
 	r := c.beginAnswer(a)
-	r.answer = a.Content(answer, &l.answers.Chunks)
+	r.answer = content
 	r.bytesOut = int64(len(r.answer))
 	r.noteSessionUnknown(r.answer)
 	if r.sessionUnknown { // a first loss, which is not delayed; later ones leave the fast path

@@ -156,9 +156,13 @@ func TestAnswersThatNoLoopRelays(t *testing.T) {
 		"long body":   fmt.Sprintf("%s%x\r\n%s\r\n0\r\n\r\n", chunkedHead, MaxLoopAnswer, strings.Repeat("x", MaxLoopAnswer)),
 		"many digits": chunkedHead + "00000000000000002\r\nok\r\n0\r\n\r\n",
 		"no line end": chunkedHead + "2\r\nok0\r\n\r\n",
+		"extension":   chunkedHead + "2;a\r\nok\r\n0\r\n\r\n",
+		"blank":       chunkedHead + "2\r\nok\r\n0 \r\n\r\n",
+		"trailer":     chunkedHead + "2\r\nok\r\n0\r\nSet-Cookie: a=b\r\n\r\n",
+		"bare LF":     chunkedHead + "2\r\nok\r\n0\r\n\n",
 	} {
 		if a, _ := ReadAnswer([]byte(answer)); a.Plain {
-			if _, isWhole := a.End([]byte(answer)); isWhole {
+			if _, _, isWhole := a.Whole([]byte(answer), new([]byte)); isWhole {
 				t.Errorf("%s: it counts as whole and plain", what)
 			}
 		}

@@ -14,6 +14,8 @@ const (
 	maxSizeLine = 16 << 10
 	// freeSizeLine is the allowance of each chunk, in addition to twice its size.
 	freeSizeLine = 32
+	// usualDigits is the longest size that every client is trusted to read.
+	usualDigits = 6
 )
 
 var (
@@ -44,6 +46,7 @@ type chunkDecoder struct {
 	line     int    // This is the length of the present line so far, without its end.
 	excess   int    // The size lines so far exceed their allowance by this many bytes.
 	trailers []byte // These are as they came until the body ends, and then the lines that may pass.
+	unusual  bool   // The framing has had more than short sizes and CRLF, so a client must not get it as it came.
 }
 
 // decode appends the content in src to dst. At the end of the body it returns io.EOF, and used tells where in src that is.
@@ -102,7 +105,9 @@ func (d *chunkDecoder) readSizeLine(c byte) error {
 	default:
 		return errChunk
 	}
-	if d.line++; d.line > maxSizeLine {
+	d.line++
+	d.unusual = d.unusual || d.step != inSize || d.line > usualDigits
+	if d.line > maxSizeLine {
 		return errExtensions
 	}
 	return nil
@@ -138,6 +143,7 @@ func (d *chunkDecoder) readTrailers(c byte) error {
 }
 
 func (d *chunkDecoder) endTrailers() error {
+	d.unusual = d.unusual || string(d.trailers) != "\r"
 	lines := headParser{rest: append(d.trailers, '\n')}
 	d.trailers = nil
 	for {

@@ -10,6 +10,8 @@ const (
 	ChunkTail = len("\r\n0\r\n\r\n")
 )
 
+const lineEnd = "\r\n"
+
 // FrameChunk makes a chunk of the content in p[ChunkHead:]. Without content it returns nothing, because an empty chunk would end the body.
 func FrameChunk(p []byte) []byte {
 	if len(p) == ChunkHead {
