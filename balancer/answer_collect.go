@@ -21,7 +21,7 @@ const maxCollectedAnswer = 16 << 20
 
 // collectAnswer is like relayAnswer. If the answer is whole, its body is in the client's response, and will be sent with a length.
 // The caller may then change it, and calls finishCollectedAnswer.
-func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]byte) bool) (isWhole bool, fail *upstream.Failure) {
+func (b *Balancer) collectAnswer(rq *request, w *upstream.Conn, done func(), denied func([]byte) bool) (isWhole bool, fail *upstream.Failure) {
 	isStreamed := false
 	doneIfStreamed := func() {
 		if isStreamed {
@@ -29,7 +29,7 @@ func (rq *request) collectAnswer(w *upstream.Conn, done func(), denied func([]by
 		}
 	}
 	rq.rec.collectedFor = rq
-	fail = relayAnswer(rq.ctx, w, &rq.conf.Limits, &rq.rec, doneIfStreamed, denied)
+	fail = b.relayAnswer(rq, w, doneIfStreamed, denied)
 	rq.rec.collectedFor = nil
 	if fail != nil {
 		return false, fail

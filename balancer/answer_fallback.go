@@ -25,8 +25,8 @@ func (rq *request) preferredTransports() fallback.Preferred {
 }
 
 // relayWithFallbackAdvice is relayAnswer for a handshake that has preferred transports.
-func (rq *request) relayWithFallbackAdvice(w *upstream.Conn, preferred fallback.Preferred, done func(), denied func([]byte) bool) *upstream.Failure {
-	isWhole, fail := rq.collectAnswer(w, done, denied)
+func (b *Balancer) relayWithFallbackAdvice(rq *request, w *upstream.Conn, preferred fallback.Preferred, done func(), denied func([]byte) bool) *upstream.Failure {
+	isWhole, fail := b.collectAnswer(rq, w, done, denied)
 	if !isWhole {
 		return fail
 	}

@@ -39,7 +39,7 @@ func (b *Balancer) serveAPI(ctx *fasthttp.RequestCtx, rq *request, body *clientB
 	if h.IsGet() || (h.IsPost() && len(h.Peek(endpoint.IdempotencyKey)) > 0) {
 		rq.idempotency = idempotent
 	}
-	if o := b.forwardRequest(rq, b.answerRelay(ctx, rq)); o != nil {
+	if o := b.forwardRequest(rq, b.answerRelay(rq)); o != nil {
 		b.writeOwnAnswer(ctx, rq, o)
 	}
 }

@@ -1,14 +1,9 @@
 package balancer
 
 import (
-	"bytes"
 	"errors"
-	"strings"
-
-	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
@@ -59,25 +54,16 @@ func (c *fastConn) endAnswer(r *requestRecord) {
 // editAnswer returns a whole answer, or only its head, as the client is to get it.
 func (c *fastConn) editAnswer(a upstream.Answer, answer []byte) []byte {
 	l := c.loop
-	body := len(answer) - a.Head // with the framing of its chunks
-	var cookies []string
-	if c.app != nil {
-		cookies = c.app.cookies
+	edits := upstream.Edits{IDName: c.conf.RequestIDHeader, ID: c.id.Bytes(), HSTS: l.b.strictTransport(c.tls != nil), Close: c.closeAfterWrite}
+	switch {
+	case c.app != nil:
+		edits.Cookies = c.app.cookies
+	case a.SetsCookie:
+		l.parseRequest(&l.rq, c.conf, c.peer, c.tls, c.request) // It has passed with the same settings.
+		l.rq.readAffinityAndRoute(&l.header)
+		edits.DropsCookie = l.b.protectedCookies(&l.rq, c.comet)
 	}
-	if idName := c.conf.RequestIDHeader; a.HasHopByHop || idName != "" || len(cookies) > 0 {
-		l.out = a.AppendTo(l.out[:0], answer, idName, c.id.Bytes(), cookies...)
-		answer = l.out
-	}
-	if a.SetsCookie && c.app == nil {
-		answer = c.protectLogin(answer, body)
-	}
-	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {
-		answer = withHeader(answer, body, fasthttp.HeaderStrictTransportSecurity, hsts)
-	}
-	if c.closeAfterWrite {
-		answer = withHeader(answer, body, fasthttp.HeaderConnection, "close")
-	}
-	return answer
+	return a.Edit(answer, edits, &l.out)
 }
 
 // write reports whether the client has taken all of p. Otherwise writeAnswer goes on later, or the connection is closed.
@@ -122,22 +108,4 @@ func (c *fastConn) dropAnswer() {
 		c.answer, c.answerBuffer = nil, nil
 		c.loop.answers.SlowClients--
 	}
-}
-
-// withHeader returns a copy of answer with one more header.
-func withHeader(answer []byte, body int, name, value string) []byte {
-	head := len(answer) - body - len("\r\n")
-	out := append(make([]byte, 0, len(answer)+len(name)+len(value)+len(": \r\n")), answer[:head]...)
-	out = headers.AppendLine(out, name, []byte(value))
-	return append(out, answer[head:]...)
-}
-
-// hasHeader tells whether the head of a request or an answer has a header.
-func hasHeader(head []byte, name string) bool {
-	for line := range bytes.Lines(head) {
-		if len(line) > len(name) && line[len(name)] == ':' && strings.EqualFold(string(line[:len(name)]), name) {
-			return true
-		}
-	}
-	return false
 }

@@ -55,22 +55,21 @@ func appendLocation(dst, host, path []byte, port int) ([]byte, bool) {
 
 const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._[]:"
 
-// addHSTS adds the HSTS header (RFC 6797) if it is configured and the comet has not set one.
+// addHSTS adds the HSTS header if it is configured and the comet has not set one.
 func (b *Balancer) addHSTS(ctx *fasthttp.RequestCtx) {
-	hsts := b.conf().TLS.strictTransport()
 	h := &ctx.Response.Header
-	if hsts == "" || !ctx.IsTLS() || len(h.Peek(fasthttp.HeaderStrictTransportSecurity)) > 0 {
-		return
+	if hsts := b.strictTransport(ctx.IsTLS()); hsts != "" && len(h.Peek(fasthttp.HeaderStrictTransportSecurity)) == 0 {
+		h.Set(fasthttp.HeaderStrictTransportSecurity, hsts)
 	}
-	h.Set(fasthttp.HeaderStrictTransportSecurity, hsts)
 }
 
-// strictTransport returns the value of the HSTS header, or "" if it is disabled.
-func (t *TLS) strictTransport() string {
-	if t.HSTS == 0 {
+// strictTransport returns the value of the HSTS header (RFC 6797) for a connection, or "" if that gets none.
+func (b *Balancer) strictTransport(isTLS bool) string {
+	maxAge := b.conf().TLS.HSTS
+	if maxAge == 0 || !isTLS {
 		return ""
 	}
-	return "max-age=" + strconv.FormatInt(int64(t.HSTS/time.Second), 10)
+	return "max-age=" + strconv.FormatInt(int64(maxAge/time.Second), 10)
 }
 
 // mayRedirect reports whether redirectToHTTPS may act on the requests of a connection.

@@ -48,18 +48,6 @@ func HasCookie(headers [][]byte, name []byte) bool {
 	return false
 }
 
-// WithoutSetCookies returns a copy of a response's head without the Set-Cookie lines for the names that drop selects.
-func WithoutSetCookies(head []byte, drop func(name []byte) bool) (kept []byte) {
-	for line := range bytes.Lines(head) {
-		header, cookie, _ := Next(line)
-		name, _, _ := bytes.Cut(cookie, []byte{'='})
-		if !bytes.EqualFold(header, []byte("Set-Cookie")) || !drop(bytes.TrimSpace(name)) {
-			kept = append(kept, line...)
-		}
-	}
-	return kept
-}
-
 // rewriteCookie joins the values of all Cookie headers into one, with the cookie called name set to value: in the place
 // of the first of that name, or at the end. Further ones of that name are dropped; the others stay byte for byte.
 func rewriteCookie(dst []byte, headers [][]byte, name, value string) []byte {

@@ -16,12 +16,11 @@ func SetResponse(ctx *fasthttp.RequestCtx, head []byte) error {
 	return err
 }
 
-// SetResponseID tells the client the id of its request.
+// SetResponseID tells the client the id of its request, in a response that the balancer gives itself.
 func (r *Request) SetResponseID(ctx *fasthttp.RequestCtx) {
-	if h := &ctx.Response.Header; r.IDHeader != "" {
+	if r.IDHeader != "" {
 		KeepNames(ctx, r.IDHeader)
-		h.Del(r.IDHeader) // the comet may have answered with one, or several
-		h.SetBytesV(r.IDHeader, r.ID.Bytes())
+		ctx.Response.Header.SetBytesV(r.IDHeader, r.ID.Bytes())
 	}
 }
 

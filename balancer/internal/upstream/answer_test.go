@@ -109,11 +109,8 @@ func TestReadAnswer(t *testing.T) {
 		if (a.Plain && a.HasHopByHop != (c.passed != "")) || a.Head != len(whole) {
 			t.Errorf("%q: headers end here %v, %d bytes", c.head, a.HasHopByHop, a.Head)
 		}
-		if got := string(a.AppendHead(nil, []byte(whole))); !strings.EqualFold(got, want) {
+		if got := string(a.Edit([]byte(whole+"[]"), Edits{}, new([]byte))); got != want+"[]" {
 			t.Errorf("%q is passed on as %q", c.head, got)
-		}
-		if got := string(a.AppendTo(nil, []byte(whole+"[]"), "", nil)); a.Plain && got != want+"[]" {
-			t.Errorf("%q is passed on by event loops as %q", c.head, got)
 		}
 	}
 }

@@ -1,0 +1,65 @@
+package upstream
+
+import (
+	"bytes"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+var allEdits = Edits{
+	IDName: "X-Id", ID: []byte("1"), DropsCookie: func(name []byte) bool { return string(name) == "sid" },
+	Cookies: []string{"ours=1"}, HSTS: "max-age=1", Close: true,
+}
+
+const (
+	idAndCookie = "X-Id: 1\r\nSet-Cookie: ours=1\r\n"
+	allAdded    = idAndCookie + "Strict-Transport-Security: max-age=1\r\nConnection: close\r\n\r\n"
+	noContent   = "HTTP/1.1 204 No\r\n"
+)
+
+// editedAnswers has what allEdits makes of each answer.
+var editedAnswers = map[string]string{
+	"HTTP/1.1 200 OK\r\ncontent-length:9\r\n\r\nX-Id: 2\r\n":                   "HTTP/1.1 200 OK\r\ncontent-length:9\r\n" + allAdded + "X-Id: 2\r\n",
+	noContent + "x-id: 2\r\nKeep-Alive: a\r\nX-ID: 3\r\n\r\n":                  noContent + allAdded,
+	noContent + "set-cookie:  sid =2\r\nSet-Cookie: sid2=sid\r\n\r\n":          noContent + "Set-Cookie: sid2=sid\r\n" + allAdded,
+	noContent + "strict-transport-security: a\r\n\r\n":                         noContent + "strict-transport-security: a\r\n" + idAndCookie + "Connection: close\r\n\r\n",
+	"HTTP/1.0 204 No\nSet-Cookie :\n sid=2\nX-Id: 2\n 3\nA: b\n c\n\n":         noContent + "A: b c\r\n" + allAdded,
+	"HTTP/1.1 101 Go\nUpgrade: websocket\nSet-Cookie: sid=2\nX-Id: 2\nA:b\n\n": "HTTP/1.1 101 Go\nUpgrade: websocket\nA:b\n" + allAdded,
+}
+
+func TestEditsOfPlainAndUnusualHeads(t *testing.T) {
+	t.Parallel()
+	for answer, want := range editedAnswers {
+		a, err := ReadAnswer([]byte(answer))
+		if err != nil {
+			t.Fatalf("%q: %v", answer, err)
+		}
+		if got := string(a.Edit([]byte(answer), allEdits, new([]byte))); got != want {
+			t.Errorf("%q: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
+// Whatever a server sends, the edits take effect and leave the status, the framing and the body alone.
+func FuzzEdit(f *testing.F) {
+	for answer := range editedAnswers {
+		f.Add([]byte(answer))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		a, err := ReadAnswer(data)
+		if err != nil || a.Status < http.StatusOK {
+			return
+		}
+		out := a.Edit(data, allEdits, new([]byte))
+		got, err := ReadAnswer(out)
+		if err != nil || got.Status != a.Status || got.Body != a.Body || !bytes.Equal(out[got.Head:], data[a.Head:]) {
+			t.Fatalf("%q is passed on as %q: %v", data, out, err)
+		}
+		head := out[:got.Head]
+		keepsCookie := strings.Contains(string(head), "\nSet-Cookie: sid=")
+		if keepsCookie || Header(head, "X-Id") != "1" || Header(head, "Connection") != "close" {
+			t.Errorf("%q is passed on as %q", data, out)
+		}
+	})
+}
