@@ -29,8 +29,8 @@ var (
 func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err error) {
 	for attempt := 1; ; attempt++ {
 		info, err := l.existingInfo(ctx)
-		if err == nil && natslog.CountMissingNodes(info) > 0 {
-			err = errNodeMissing
+		if err == nil {
+			err = l.noteErasure(info)
 		}
 		if err == nil {
 			err = l.checkMayLoad(ctx, info)
@@ -41,7 +41,7 @@ func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err err
 		saved, nodes, err := l.closeAndSave(ctx, info, s)
 		if err == nil {
 			return saved.Erased, l.replaceLog(context.WithoutCancel(ctx), saved, nodes) // Stopping now would leave the store closed.
-		} else if errors.Is(err, errInterfered) {
+		} else if errors.Is(err, errInterfered) && !l.hasClosed(context.WithoutCancel(ctx)) {
 			return 0, err
 		}
 		if stillClosed := l.reopen(context.WithoutCancel(ctx)); stillClosed != nil {
@@ -56,7 +56,7 @@ func (l *link) rewrite(ctx context.Context, s Selection) (erased uint64, err err
 // the nodes that have responded.
 func (l *link) closeAndSave(ctx context.Context, open *js.StreamInfo, s Selection) (saved savedLog, nodes []*js.PeerInfo, err error) {
 	l.hasAdopted = false // An earlier attempt may have changed the log, and noteErasure accepts only one that is open.
-	if err := cmp.Or(l.adopt(open), l.noteErasure(open)); err != nil {
+	if err := l.adopt(open); err != nil {
 		return saved, nil, err
 	}
 	if _, err := l.createHelper(ctx, []string{l.savingSubject()}, open.Config.Replicas); err != nil {
@@ -98,14 +98,22 @@ func (l *link) closeAndSave(ctx context.Context, open *js.StreamInfo, s Selectio
 	return saved, nodes, l.completeSaved(ctx, saved)
 }
 
-// noteErasure prepares the link to close a log for an erasure.
+// noteErasure prepares the link to close a log for an erasure. It fails if another command has closed that, or if a node is missing.
 func (l *link) noteErasure(old *js.StreamInfo) error {
 	const overhead = 1 << 20
 	l.erasedMaxAge, l.guardBytes = old.Config.MaxAge.String(), max(l.guardBytes, int64(old.State.Bytes+old.State.Bytes/8)+overhead)
 	if old.Config.Metadata[closerKey] == l.id {
 		return nil
+	} else if natslog.CountMissingNodes(old) > 0 {
+		return errNodeMissing
 	}
 	return natslog.CheckOpen(old.Config)
+}
+
+// hasClosed reports whether the log is one that this link has closed.
+func (l *link) hasClosed(ctx context.Context) bool {
+	info, err := l.info(ctx)
+	return err == nil && stampOf(info).closer == l.id
 }
 
 // replaceLog deletes the log, loads the saved one, and opens that. It may be repeated until the guard is deleted.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -136,6 +138,7 @@ func TestKilledErasureLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 					}
 				}))
 				defer l.close()
+				mustDo(t, l.noteErasure(s.info()))
 				saved, nodes, err := l.closeAndSave(t.Context(), s.info(), p.selection)
 				if err == nil {
 					err = l.replaceLog(t.Context(), saved, nodes) // With the context that Erase gives it, a goroutine would outlast the test.
@@ -217,19 +220,27 @@ func TestLogTakesMessagesWhileAnErasureCopiesIt(t *testing.T) {
 	}
 }
 
+// largeEntries returns entries of which four fill a chunk.
+func largeEntries(n int) []store.Entry {
+	entries := make([]store.Entry, n)
+	for i := range entries {
+		entries[i] = entry(i)
+		entries[i].Record.Message = make([]byte, savedChunkSize/4)
+		must(rand.Read(entries[i].Record.Message))
+	}
+	return entries
+}
+
 // At the step "copying", the log drops records that have yet to be copied. At the step "checking", it drops copied ones.
 func TestErasureDoesNotBringBackWhatAFullLogHasDroppedMeanwhile(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{"copying", "checking"} {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()
-			s := newUnpackedNode(t)
-			c := s.fill(3000, func(c *jetstream.Config) { c.MaxBytes = 256 << 10 })
-			all := s.records()
-			var later []store.Entry
-			for i := range len(all) * 3 / 4 {
-				later = append(later, entry(3000+i))
-			}
+			s := newNATS(t, &server.Options{}) // Halley's node would still find the dropped records in its files.
+			c, entries := s.fill(0, func(c *jetstream.Config) { c.MaxBytes = 4 * maxPartSize }), largeEntries(48)
+			appendAll(t, c, entries[:32])
+			all, later := s.records(), entries[32:]
 			selection := Selection{Positions: []uint64{all[len(all)-1].Position}}
 			r := must(Erase(t.Context(), s.Address, selection, false, at(step, func() {
 				appendAll(t, c, later)
@@ -261,12 +272,7 @@ func TestErasureDoesNotContinueTheBackupOfAnother(t *testing.T) {
 func TestErasureClaimsALogAndSavesItInManyChunks(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
-	entries := make([]store.Entry, 24)
-	for i := range entries {
-		entries[i] = entry(i)
-		entries[i].Record.Message = make([]byte, savedChunkSize/4)
-		must(rand.Read(entries[i].Record.Message))
-	}
+	entries := largeEntries(24)
 	entries[0].Record.Channel = "/a/erased"
 	appendAll(t, s.fill(0), entries)
 	all, l := s.records(), s.link()
@@ -385,12 +391,104 @@ func TestSuspendedErasureWritesNeitherIntoTheLogNorIntoAnotherBackup(t *testing.
 	}
 	resume()
 	s.mustHave(p.all)
+	mustDo(t, other.noteErasure(s.info()))
 	saved, _, err := other.closeAndSave(t.Context(), s.info(), p.selection)
 	mustDo(t, err)
 	resume()
 	mustDo(t, other.completeSaved(t.Context(), saved)) // It repeats this after a lost response.
 	s.erase(p.selection)
 	s.mustHave(p.kept)
+}
+
+// The other command may be about to delete the log, so its backup must stay.
+func TestSuspendedErasureDoesNotOpenALogThatAnotherHasClosed(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p, other := s.plant(), s.link()
+	_, err := Erase(t.Context(), s.Address, p.selection, false, at("searching", func() {
+		mustDo(t, other.noteErasure(s.info()))
+		_, _, err := other.closeAndSave(t.Context(), s.info(), p.selection)
+		mustDo(t, err)
+	}))
+	mustFail(t, err, "nothing was changed")
+	if _, isSaved, err := other.findSaved(t.Context()); !isSaved || !isInErasure(s.info()) {
+		t.Errorf("the other's backup is gone, or its log is open (%v)", err)
+	}
+}
+
+func TestErasureOpensItsLogIfAnotherHasWrittenIntoTheGuard(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	p, other := s.plant(), s.link()
+	_, err := Erase(t.Context(), s.Address, p.selection, false, at("copying the last messages", func() {
+		must(other.conn.Request(other.guardSubjects()[0], nil, storetest.Patience))
+	}))
+	mustFail(t, err, "nothing was changed")
+	s.mustHave(p.all)
+}
+
+// A node may fail while the open log is copied.
+func TestErasureDoesNotCloseALogThatLacksANode(t *testing.T) {
+	t.Parallel()
+	s := newPlainNATS(t)
+	l := s.link()
+	n := loadedBy(l)
+	n.info.Config = opened(n.info.Config)
+	n.kill(1)
+	n.serve(s)
+	if _, err := l.closeAndGuard(t.Context(), l.noteErasure, new(int)); !errors.Is(err, errNodeMissing) {
+		t.Errorf("got the error %v, want %v", err, errNodeMissing)
+	}
+}
+
+// A log that is put back from a copy lacks records that the first part has, and gives their numbers to others.
+func TestErasureDoesNotContinueItsBackupWithAnotherLog(t *testing.T) {
+	t.Parallel()
+	s := newNATS(t, &server.Options{})
+	c, stop := s.comet()
+	must(c.Declare(t.Context(), []string{"/a/*"}))
+	first := storetest.Append(t, c, "/a/x", "first")
+	storetest.Append(t, c, "/a/x", "second")
+	stop()
+	_, err := Erase(t.Context(), s.Address, Selection{Positions: []uint64{first.Position}}, false, at("closing the store", func() {
+		l, info := s.link(), s.info()
+		info.Config.FirstSeq = info.State.FirstSeq
+		mustDo(t, l.call(t.Context(), "DELETE", l.Stream, nil, nil))
+		mustDo(t, l.call(t.Context(), "CREATE", l.Stream, info.Config, nil))
+	}))
+	mustFail(t, err, errReplaced.Error()+"; nothing was changed")
+}
+
+func TestErasureNamesAMissingPermissionAndLeavesTheLogOpen(t *testing.T) {
+	t.Parallel()
+	const update = "$JS.API.STREAM.UPDATE.halley_restore-shop"
+	further := []string{"$JS.API.STREAM.MSG.GET.halley_restore-shop", "halley_restore-shop.save", "halley.shop.log.>"}
+	all := slices.Concat(restorePermissions, further, []string{"$JS.API.STREAM.MSG.GET.halley-shop", "$JS.API.DIRECT.GET.halley-shop"})
+	for _, missing := range append(further, update, "none") {
+		t.Run(missing, func(t *testing.T) {
+			t.Parallel()
+			allowed := slices.DeleteFunc(slices.Clone(all), func(p string) bool { return p == missing })
+			s := newNATS(t, &server.Options{NoAuthUser: "all", Users: []*server.User{{Username: "all"}, {
+				Username: "u", Password: "s3cret", Permissions: &server.Permissions{Publish: &server.SubjectPermission{Allow: allowed}},
+			}}})
+			p, limited := s.plant(), natslog.Address{URLs: []string{strings.Replace(s.URLs[0], "//", "//u:s3cret@", 1)}}
+			if _, err := Erase(t.Context(), limited, p.selection, false, noProgress); missing == "none" {
+				mustDo(t, err)
+				s.mustHave(p.kept)
+			} else {
+				mustFail(t, err, `Permissions Violation for Publish to "`+strings.TrimSuffix(missing, ">"))
+				s.mustHave(p.all)
+			}
+		})
+	}
+}
+
+func TestErasureInABackupInTheTemporaryFolder(t *testing.T) {
+	s := newNode(t)
+	p, path := s.plant(), must(filepath.EvalSymlinks(s.save().path))
+	t.Setenv("TMPDIR", filepath.Dir(path)+"/")
+	mustDo(t, must(createPartial(filepath.Dir(path), path)).Close())
+	must(EraseInFile(t.Context(), path, p.selection, false, noProgress))
 }
 
 func TestErasureInABackup(t *testing.T) {

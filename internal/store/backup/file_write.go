@@ -79,9 +79,9 @@ func partialPrefixOf(path string) string {
 	return fmt.Sprintf("%s%x-", partialPrefix, sum[:8])
 }
 
-// findPartials returns what killed commands have written for a backup.
+// findPartials returns what killed commands have written for a backup. If that is in the temporary folder, it names each file twice.
 func findPartials(path string) (partials []string) {
-	for _, folder := range slices.Compact([]string{filepath.Dir(path), os.TempDir()}) {
+	for _, folder := range []string{filepath.Dir(path), os.TempDir()} {
 		names, _ := fs.Glob(os.DirFS(folder), partialPrefixOf(path)+"*") // It fails only for a bad pattern.
 		for _, name := range names {
 			partials = append(partials, filepath.Join(folder, name))
@@ -106,8 +106,8 @@ func settlePartials(path string, progress Progress) error {
 			return err
 		}
 	}
-	for _, partial := range findPartials(path) {
-		err = errors.Join(err, os.Remove(partial))
+	for _, partial := range partials {
+		err = errors.Join(err, os.RemoveAll(partial)) // It may be gone already.
 	}
 	return err
 }
