@@ -29,10 +29,6 @@ func (x *exchange) handleHistory(m *bayeux.Message, reply bayeux.Reply) bayeux.R
 	k, message := x.sock, x.messageForReply()
 	if k == nil {
 		defer gate.Release(session)
-		if x.carriesQueue { // messages must not wait for this answer
-			session.endBatch()
-			defer session.startBatch()
-		}
 		return session.answerHistory(name, request, reply)
 	}
 	started := s.callbacks.Go(func() {

@@ -167,3 +167,19 @@ func TestDurableQueueIsWrittenTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestPollIsAnsweredWhileItsClientWaitsForTheStore(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		w := newWorld(t)
+		r := w.comet(func(c *comet.Config) { c.Store = &slowBatches{Conn: w.log.Conn()} })
+		u := w.plainUser().join(r, false, "/plain")
+		u.connect()
+		w.pass(time.Second)
+		u.send(`{"channel":"/d/x","clientId":"%","data":"slow"}`)
+		want := r.publish("/plain", 1)
+		w.pass(100 * time.Millisecond)
+		w.equal("the messages", u.got, want)
+		w.pass(time.Second)
+	})
+}
