@@ -34,7 +34,7 @@ func TestWhoseLateErrorForAnUnheldConnectPassesInAStop(t *testing.T) {
 				if c.isListed {
 					cfg.Comets, gossiping = []string{server.url()}, nil
 				}
-				b, stop := startForHandOver(t, false, cfg, gossiping...)
+				b, stop := startForStop(t, false, cfg, gossiping...)
 				conn := b.connection()
 				io.WriteString(conn, rawRequest(fmt.Sprintf("["+connectWithoutHold+"]", server.clientID())))
 				b.until("the server has the connect", func() bool { return server.requests() == 1 })
@@ -62,7 +62,7 @@ func TestUnheldConnectThatComesLateInAStop(t *testing.T) {
 				server := newSlowConnectServer(t, c.takes, new(atomic.Int32))
 				cfg := quickConfig()
 				cfg.StopTime, cfg.Comets = 5*time.Second, []string{server.url()}
-				b, stop := startForHandOver(t, false, cfg)
+				b, stop := startForStop(t, false, cfg)
 				conn := b.connection()
 				request := rawRequest(fmt.Sprintf("["+eventSourceConnect+"]", server.clientID()))
 				io.WriteString(conn, request[:len(request)-1])

@@ -56,7 +56,11 @@ func TestStopWaitsForAConnectThatAsksNotToBeHeld(t *testing.T) {
 				server := newSlowConnectServer(t, time.Second, &connects)
 				cfg := quickConfig()
 				cfg.StopTime = time.Minute
-				b, stop := startForHandOver(t, fast, cfg, server)
+				begin := startForStop
+				if c.comesInStop {
+					begin = startForHandOver // which keeps the idle connection open
+				}
+				b, stop := begin(t, fast, cfg, server)
 				conn := b.connection()
 				from := bufio.NewReader(conn)
 				io.WriteString(conn, rawRequest(publishBody("p", server.clientID())))
@@ -85,7 +89,7 @@ func TestStopRepliesInTimeIfTheServerHoldsSuchAConnect(t *testing.T) {
 		server := newSlowConnectServer(t, time.Hour, &connects)
 		cfg := quickConfig()
 		cfg.StopTime = 5 * time.Second
-		b, stop := startForHandOver(t, false, cfg, server)
+		b, stop := startForStop(t, false, cfg, server)
 		conn := b.connection()
 		io.WriteString(conn, rawRequest(fmt.Sprintf("["+eventSourceConnect+"]", server.clientID())))
 		b.until("the server has the connect", func() bool { return connects.Load() == 1 })
