@@ -31,8 +31,8 @@ type note struct {
 // stream is what one session gets from another.
 type stream struct{ channel, user, from, at string }
 
-// isAtJavaServer goes by the receiver's clientId, in which only comets use capital letters.
-func (s stream) isAtJavaServer() bool { return s.at == strings.ToLower(s.at) }
+// isAtComet goes by the clientId, in which only comets use capital letters.
+func isAtComet(session string) bool { return session != strings.ToLower(session) }
 
 // visitor is a user behind the balancer. Again and again it chats, and has its server change objects, tell another
 // user, and fetch a ticket from the primary.
@@ -48,7 +48,7 @@ type visitor struct {
 	streams   map[stream][]int64
 	latest    map[[2]string]int64 // by channel and user
 	tickets   []int64
-	troubles  []string // They explain a gap, because a Java server loses what it sends while a WebSocket breaks.
+	troubles  []string // They help to explain a gap.
 }
 
 func (f *fleet) addVisitor() {
@@ -118,24 +118,22 @@ func (v *visitor) noteTrouble(what string, err error) {
 	v.troubles = append(v.troubles, fmt.Sprintf("%s %s: %v", time.Now().Format("15:04:05.000"), what, err))
 }
 
-// checkChat returns an error if the visitor's chat lacks a confirmed message between two others, or a comet has changed its order.
+// checkChat returns an error if the visitor's session at a comet has got the chat out of order, or lacks a message that
+// a comet has confirmed between two others. The manual promises no more: a Java server loses messages when a client
+// without acknowledgements reconnects, and so does a link to one when it begins a new session.
 func (v *visitor) checkChat(confirmed map[string]map[int64]bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for s, got := range v.streams {
-		if s.channel != "/chat/room" {
+		if s.channel != "/chat/room" || !isAtComet(s.at) {
 			continue
-		}
-		if s.isAtJavaServer() {
-			// Several of CometD's threads flush a WebSocket's queue, and one can overtake another before it writes.
-			got = slices.Sorted(slices.Values(got))
 		}
 		for i := 1; i < len(got); i++ {
 			isLost := false
 			for n := got[i-1] + 1; n < got[i]; n++ {
 				isLost = isLost || confirmed[s.user][n]
 			}
-			if isLost || got[i] < got[i-1] {
+			if (isLost && isAtComet(s.from)) || got[i] < got[i-1] {
 				return fmt.Errorf("its session %s has got %d after %d from %s; its troubles: %q", s.at, got[i], got[i-1], s.user, v.troubles)
 			}
 		}
@@ -223,7 +221,7 @@ func (f *fleet) flows() {
 }
 
 // dismiss ends the load. Then all servers have the same objects and users, and no ticket or message has come twice.
-// Between two sessions, the chat has no gap, and comets have kept its order; only a WebSocket shows that.
+// Between two sessions at comets, the chat has no gap and is in order; only a WebSocket shows that.
 func (f *fleet) dismiss() {
 	f.t.Helper()
 	var users []string
@@ -261,8 +259,8 @@ func (f *fleet) dismiss() {
 				f.t.Errorf("%s has got a message twice on %s: %v", v.name, s.channel, got)
 			}
 		}
-		if v.socket { // A message that was overtaken may still be on its way.
-			proc.Until(f.t, proc.Patience, v.name+" has the whole chat", func() error { return v.checkChat(confirmed) })
+		if err := v.checkChat(confirmed); v.socket && err != nil {
+			f.t.Errorf("%s: %v", v.name, err)
 		}
 	}
 	f.t.Logf("%d visitors have got %d messages and %d tickets", len(f.visitors), messages, len(tickets))
