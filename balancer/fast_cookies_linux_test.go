@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // Responses that set cookies go through a balancer with event loops and one without, as in TestApplicationRequestsBothWays.
 func TestCookiesBothWays(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	needsFastPath(t)
 	const exchanges = 200

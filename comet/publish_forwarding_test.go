@@ -32,6 +32,7 @@ func (f *fixture) stallLink(link *wsClient) (messages int) {
 const publishOnB = `[{"channel":"/b","clientId":"%","id":"1","data":1}]`
 
 func TestConfirmationWaitsUntilTheLinkHasWritten(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	for name, prepare := range map[string]func(*fixture) (publish func()){
 		"long-polling": func(f *fixture) func() {

@@ -85,6 +85,7 @@ func steppedBack(c *simcloud.Cloud) (comets []*simcloud.Comet) {
 }
 
 func TestCometWithoutTheStoreStepsBack(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		victim := c.AddComets(1, simcloud.Durable("/orders"))[0] // the oldest, which ranks highest
@@ -145,6 +146,7 @@ func TestCometWithoutTheStoreStepsBack(t *testing.T) {
 
 // Comets notice one after the other that their log has a new ID. Meanwhile none may forward what the others read in the store.
 func TestDurableMessagesArriveOnceAfterARestore(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		c.AddComets(3, simcloud.Durable("/orders/**"))

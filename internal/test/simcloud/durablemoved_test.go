@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func mustHaveOneSession(c *simcloud.Cloud, clients []*simcloud.Client) {
@@ -44,6 +45,7 @@ func TestSessionsMoveAtAQuietSiteAfterTheStoreHasRestarted(t *testing.T) {
 
 // The log has moved to a store that the comets reach only after a restart.
 func TestRollingRestartOfStrandedCometsLosesNothing(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		comets := c.AddComets(3, simcloud.Durable("/orders"))
@@ -70,6 +72,7 @@ func TestRollingRestartOfStrandedCometsLosesNothing(t *testing.T) {
 }
 
 func TestForgottenCometHoldsUpTheOthersOnlyForAWhile(t *testing.T) {
+	testenv.LongSimulation(t)
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		comets := c.AddComets(2, simcloud.Durable("/orders"))

@@ -33,7 +33,7 @@ func Rounds(few, many int) int {
 // SimulationsVar names the variable that is "on" in the stage of CI that runs the long simulations.
 const SimulationsVar = "HALLEY_TEST_SIMULATIONS"
 
-// LongSimulation skips the test unless [SimulationsVar] is on. It is for a test in virtual time that computes for more than
+// LongSimulation skips the test unless [SimulationsVar] is on. It is for a test, usually in virtual time, that computes for more than
 // about a third of a second, and whose feature has a shorter test too. Call it first in the test's own function, where
 // .ci/run looks for it.
 func LongSimulation(tb testing.TB) {
