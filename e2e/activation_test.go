@@ -16,6 +16,7 @@ import (
 // under load, and only then the next one is started: who connects in between waits, and
 // is refused nothing. Every session lives on.
 func TestSocketActivationUnderLoad(t *testing.T) {
+	proc.Slow(t)
 	const rate, restarts = 50, 2
 	c := cloud.New(t)
 	comets := c.Comets(2)

@@ -43,7 +43,10 @@ func TestChecksBySession(t *testing.T) {
 // A comet that stands still breaks no connection. It is suspect after one check that
 // times out, and down after two: the poll that it holds is answered then,
 // and when it goes on it is used again.
-func TestStandstillEndsHeldPolls(t *testing.T) { standstill(t, "2s") }
+func TestStandstillEndsHeldPolls(t *testing.T) {
+	proc.Slow(t)
+	standstill(t, "2s")
+}
 
 // standstill returns how long the poll waited for its answer.
 func standstill(t *testing.T, checkTimeout string) (took time.Duration) {

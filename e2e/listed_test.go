@@ -69,6 +69,7 @@ func states(t *testing.T, b *cloud.Balancer) map[string]string {
 // and gets new ones; the clients of one that is removed are moved; no request fails, and
 // a file that is wrong changes nothing.
 func TestCometsFileChangesUnderLoad(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	var comets []*cloud.Comet
 	for i := range 3 {

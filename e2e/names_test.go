@@ -29,6 +29,7 @@ func service(name, target string, m *cloud.Comet) string {
 // all at once. The records change under load: what comes gets new sessions, the clients
 // of what goes are moved, no request fails. What two records name is one comet.
 func TestNamesChangeUnderLoad(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	z := dnstest.NewServer(t)
 	port := testenv.Port(t)

@@ -20,6 +20,7 @@ import (
 // A balancer that stood still for longer than a check may take blames no comet for it:
 // here each check that fails would bring one down.
 func TestStandstillOfTheBalancer(t *testing.T) {
+	proc.Slow(t)
 	const timeout = time.Second
 	asked, answer := make(chan struct{}), make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,6 +66,7 @@ func TestStandstillOfTheBalancer(t *testing.T) {
 // A comet that stood still for longer than a session lives without its client finds what
 // the clients have sent meanwhile, and loses none of them.
 func TestStandstillKeepsSessions(t *testing.T) {
+	proc.Slow(t)
 	const alone = 3 * time.Second
 	comet := cloud.New(t).Comet("comet", "--max-interval", alone.String())
 	var clients []*wire.Client

@@ -17,6 +17,7 @@ import (
 // What clients sent to a comet that stands still until it is given up is not published when
 // it goes on: they were told that it is lost, and have said other things since.
 func TestStandstillPublishesNothingTooLate(t *testing.T) {
+	proc.Slow(t)
 	const lost = "502::comet_lost"
 	c := cloud.New(t)
 	comets := c.Comets(2)
@@ -67,6 +68,7 @@ func TestStandstillPublishesNothingTooLate(t *testing.T) {
 // What such a comet then has for clients whose WebSockets have gone elsewhere meanwhile waits in their
 // sessions, and is not written to nobody.
 func TestStandstillKeepsWhatNobodyReads(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer", "--check-timeout", "500ms")

@@ -9,10 +9,12 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 // In front of comets without durable channels, the page says so, and counts what a tab misses.
 func TestPageWithoutDurableChannels(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	front := c.Balancer("front", "--demo-page")

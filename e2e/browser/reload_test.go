@@ -16,6 +16,7 @@ import (
 // handshake, and what was published meanwhile arrives, with acknowledgements also what the comet wrote before it
 // knew that the old page was gone.
 func TestReload(t *testing.T) {
+	proc.Slow(t)
 	b := peer.StartBrowser(t)
 	for _, o := range []peer.Options{
 		{Project: peer.JavaScript(), Transport: peer.WebSocket},

@@ -17,6 +17,7 @@ import (
 // Two tabs of one browser: the second one's connects are not held, as each takes one of the browser's few
 // connections; it polls, and misses nothing. When the first tab goes the second one's are held again.
 func TestTwoTabs(t *testing.T) {
+	proc.Slow(t)
 	m := cloud.New(t).Comet("comet-1")
 	b := peer.StartBrowser(t)
 	open := func() *peer.Client {

@@ -18,6 +18,7 @@ import (
 // The example of comet/node, as a program of another module, runs twice behind a balancer that finds it by gossip. Its
 // clients get through a SIGTERM and a kill.
 func TestEmbeddedComets(t *testing.T) {
+	proc.Slow(t)
 	t.Parallel()
 	program, c := buildExample(t), cloud.New(t)
 	start := func() *cloud.Comet {

@@ -12,6 +12,7 @@ import (
 
 // The servers take Bayeux at any path, and the clients use the balancer's second one.
 func TestFurtherPathHasFailoverAndDrains(t *testing.T) {
+	proc.Slow(t)
 	t.Parallel()
 	c := cloud.New(t)
 	var urls []string

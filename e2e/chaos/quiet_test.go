@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 )
 
@@ -26,6 +27,7 @@ func nothing(t *testing.T, b brand, s server, url string) {
 
 // The servers that have the extension for acknowledged messages deliver by it, once.
 func TestNothingHappensWithAcknowledgements(t *testing.T) {
+	proc.Slow(t)
 	for name, start := range map[string]func(t *testing.T) (url, transport string){
 		"Halley": func(t *testing.T) (string, string) {
 			return brands[0].start(t, anywhere).url, "mixed"

@@ -15,6 +15,7 @@ import (
 // Two comets join two that have 300 clients. A rebalancing fills them with hardly more moves than it takes, and nobody
 // misses a message.
 func TestRebalanceMissesNothing(t *testing.T) {
+	proc.Slow(t)
 	t.Parallel()
 	const crowd, rate = 300, 8
 	c := cloud.New(t)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
 // The clients of a killed server go over to the others, also if only their addresses lead them; the others' clients
@@ -19,7 +20,10 @@ func TestFailover(t *testing.T) {
 
 // A server that stands still breaks no connection, and is found out by checks. Its clients stay where they went when
 // it goes on.
-func TestStandstill(t *testing.T) { failover{kind: peer.NodeServer, net: "43"}.standstill(t) }
+func TestStandstill(t *testing.T) {
+	proc.Repeats(t, "TestFailover, and TestStandstillOfComet of package e2e")
+	failover{kind: peer.NodeServer, net: "43"}.standstill(t)
+}
 
 func (f failover) standstill(t *testing.T) (slowest time.Duration) {
 	t.Helper()

@@ -17,6 +17,7 @@ import (
 // balancer learns whose it is. Without that, and without addresses as a key, their
 // requests go anywhere.
 func TestLearntSessions(t *testing.T) {
+	proc.Slow(t)
 	servers := servers(t, peer.JavaServer, 2, "--trust", "true")
 	flags := []string{"--keys", "client-id,cookie"}
 	t.Run("not learnt", func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // Bytes go from any client of CometD's to any other by its binary extension, over two comets,
 // for every length of the last group of four.
 func TestBinary(t *testing.T) {
+	proc.Slow(t)
 	comets := cloud.New(t).Comets(2)
 	var all []*peer.Client
 	for i, o := range []peer.Options{

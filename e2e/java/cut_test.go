@@ -23,6 +23,7 @@ import (
 // The link of a Java server asks for acknowledged messages, so that what our comet
 // believes delivered when its connection breaks comes again.
 func TestCutLinkOfAJavaServer(t *testing.T) {
+	proc.Repeats(t, "TestCutLinkToAJavaServer")
 	c := cloud.New(t)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, nil)
 	front := cut.New(t, "127.0.0.1:0")

@@ -20,6 +20,7 @@ import (
 // A Java server that observes /** gets each durable message of two comets once. What its client publishes is delivered,
 // and not kept.
 func TestDurableChannelsReachAJavaServerOnce(t *testing.T) {
+	proc.Slow(t)
 	const secret, channel = "a secret of this test", "/orders/1"
 	j := peer.StartJava(t, "java", secret, []string{"/**"}, nil)
 	log := memstore.New()

@@ -136,6 +136,7 @@ func listenAt(t *testing.T, url, channel string) *wire.Client {
 // Whatever clients publish or subscribe to, both links go on, and so does a client of the Java server. CometD has another
 // JSON parser for each transport.
 func TestGeneratedMessagesStopNoLink(t *testing.T) {
+	proc.Slow(t)
 	for _, transports := range []string{"websocket,long-polling", "long-polling"} {
 		t.Run(transports, func(t *testing.T) {
 			if transports == "long-polling" {
@@ -168,7 +169,7 @@ func TestGeneratedMessagesStopNoLink(t *testing.T) {
 }
 
 func TestGeneratedMessagesToAUserStopNoLink(t *testing.T) {
-	proc.Repeats(t, "TestGeneratedMessagesStopNoLink")
+	proc.Slow(t)
 	g := newGenerator(t)
 	j := startJava(t, "java", testenv.Addr(t)).populate(1)
 	m := startGo(t, "go", testenv.Addr(t), j.url)

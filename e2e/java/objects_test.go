@@ -165,6 +165,7 @@ func (f *fleet) share(round string) {
 }
 
 func TestObjectsAndServicesWithJavaServers(t *testing.T) {
+	proc.Slow(t)
 	f := newFleet(t)
 	f.share("first")
 

@@ -78,6 +78,7 @@ func TestChatWithAJavaServer(t *testing.T) {
 
 // The Java server sees one of our comets go in order, and come back as another.
 func TestCometLeavesAJavaServer(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, nil)
 	m := c.Comet("comet-1", "--oort", j.URL)
@@ -94,6 +95,7 @@ func TestCometLeavesAJavaServer(t *testing.T) {
 // A Java server joins by itself, knowing one of two comets; it learns of the other
 // from the first, and all three are one cloud.
 func TestJavaServerJoinsTwoComets(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, []string{comets[0].URL()})
@@ -161,6 +163,7 @@ func TestWrongSecret(t *testing.T) {
 // A Java server that was refused comes back by itself once the secret has been
 // corrected at our end, which knows nothing of it.
 func TestRefusedJavaServerComesBack(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	right := c.Secret
 	c.Secret = "mistyped"

@@ -13,6 +13,7 @@ import (
 
 // A player at the comet waits for a game that does not exist yet at the Java server, where links may not create it.
 func TestCometHearsWhatAJavaServerShares(t *testing.T) {
+	proc.Slow(t)
 	t.Parallel()
 	c := cloud.New(t)
 	overlapping := []string{"/game/*", "/game/**"}

@@ -15,6 +15,7 @@ import (
 
 // What Jetty's parser fails on is dropped, and no other message is lost or doubled for it.
 func TestMessagesThatAJavaServerCannotRead(t *testing.T) {
+	proc.Slow(t)
 	c := cloud.New(t)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, nil)
 	m := c.Comet("comet-1", "--oort", j.URL)

@@ -20,6 +20,7 @@ import (
 // With listed comets, the cookie and the address of a moved WebSocket still lead to the old comet. When that is back, the
 // client's next WebSocket must find the new session all the same, even through a balancer that never saw the move.
 func TestMovedSessionIsFoundAmongListedComets(t *testing.T) {
+	proc.Slow(t)
 	host := peer.StartHost(t, peer.JavaScript(), "")
 	for _, check := range []string{"connect", "bayeux"} {
 		t.Run(check, func(t *testing.T) {

@@ -81,6 +81,7 @@ const pad = 2000
 // Whatever is under way when comets die, nobody gets a message twice, out of order or in place of another client, and
 // everybody is served again.
 func TestKilledAtAnyMoment(t *testing.T) {
+	proc.Slow(t)
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}

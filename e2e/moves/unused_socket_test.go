@@ -15,6 +15,7 @@ import (
 // Halley's client opens a WebSocket while it still polls. Here its comet goes away before that is used, and the polls pass
 // through another balancer, so the WebSocket's balancer does not see where the session moves.
 func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
+	proc.Slow(t)
 	for name, c := range map[string]struct{ isKilled, restarts bool }{
 		"a stop":               {},
 		"a restart":            {restarts: true},
@@ -57,6 +58,7 @@ func TestUnusedWebSocketFindsItsSessionAfterItsCometHasEnded(t *testing.T) {
 
 // After an upgrade, a clientId names a comet that had ended before the balancer started.
 func TestUnusedWebSocketFindsASessionWithAnUnknownTag(t *testing.T) {
+	proc.Slow(t)
 	proc.NeedMachine(t)
 	s := openScene(&scene{T: t, movesSessions: true}, 1, "--slow-start", "0s")
 	poller := wire.New(t, s.front.URL())
@@ -83,6 +85,7 @@ func TestUnusedWebSocketFindsASessionWithAnUnknownTag(t *testing.T) {
 }
 
 func TestUnusedWebSocketIsClosedIfItIgnoresTheLossOfItsSession(t *testing.T) {
+	proc.Slow(t)
 	proc.NeedMachine(t)
 	s, poller, unused := openUnusedSocket(t)
 	s.drainPoller(poller, 0)

@@ -14,6 +14,7 @@ import (
 // A comet on two networks, one of them a provider's, finds its address on each by the
 // network or by the interface.
 func TestAddressOnTwoNetworks(t *testing.T) {
+	proc.Slow(t)
 	network := newNetwork(t)
 	namespace, addr := network.node()
 	const provider = "100.64.7.9"

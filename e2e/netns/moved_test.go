@@ -14,6 +14,7 @@ import (
 // A comet is taken off its network and comes back with another address, as a container does
 // when another one was started meanwhile.
 func TestCometComesBackWithAnotherAddress(t *testing.T) {
+	proc.Slow(t)
 	s := newNamespaces(t)
 	s.Scale(2)
 	site.Whole(t, s, "at first")
@@ -28,6 +29,7 @@ func TestCometComesBackWithAnotherAddress(t *testing.T) {
 
 // A balancer does not end by that, but is a member of the cloud at its new address.
 func TestBalancerComesBackWithAnotherAddress(t *testing.T) {
+	proc.Slow(t)
 	s := newNamespaces(t)
 	s.Scale(2)
 	site.Whole(t, s, "at first")

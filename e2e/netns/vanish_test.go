@@ -18,6 +18,7 @@ import (
 // A client drops off the network: nothing that the comet sends arrives, and nothing says so. What was
 // written to it is delivered again with its next connect, from another address.
 func TestClientOffTheNetworkLosesNothing(t *testing.T) {
+	proc.Slow(t)
 	network := newNetwork(t)
 	namespace, addr := network.node()
 	mobile := network.subnet + ".200"

@@ -37,6 +37,7 @@ func asBrowser(t *testing.T, target, user string) string {
 // Clients of CometD and Faye first meet a backend that is down, and then one that fails at subscribes. They keep their
 // pace, and all are subscribed when it works. Then their comet is killed, and their cookies count at the other one.
 func TestClientsOutlastTheBackend(t *testing.T) {
+	proc.Slow(t)
 	var failing atomic.Value // the type of request
 	failing.Store("handshake")
 	var failedFor sync.Map // by user; only a subscribe names one

@@ -17,7 +17,7 @@ import (
 // they are by default its clients have sessions elsewhere, over both transports;
 // when it goes on they stay there, and none gets a message twice.
 func TestStandstillOfAComet(t *testing.T) {
-	proc.Repeats(t, "TestStandstillOfComet of package e2e, and TestStandstill of package foreign")
+	proc.Repeats(t, "TestStandstillOfComet of package e2e")
 	standstill(t)
 }
 

@@ -16,6 +16,7 @@ import (
 // A tab that is closed or left delivers its last publishes, and its user leaves presence without waiting for the session
 // to expire.
 func TestLeavingAPage(t *testing.T) {
+	proc.Slow(t)
 	t.Parallel()
 	peer.Need(t, "browser")
 	chromium, err := testenv.Browser()

@@ -18,7 +18,7 @@ import (
 // Unlike that of the example, Flask's cookie stays valid after a logout. What the users do and must see is in
 // testdata/clients/browser/rooms/flask.mjs.
 func TestLoginsWithFlask(t *testing.T) {
-	proc.Repeats(t, "TestRooms, and the tests of logouts in comet/node")
+	proc.Repeats(t, "the tests of logouts in comet/node")
 	peer.Need(t, "browser")
 	peer.Need(t, "flask")
 	peer.Need(t, "node9")

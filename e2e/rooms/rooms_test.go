@@ -33,6 +33,7 @@ func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // What the users do and must see is in testdata/clients/browser/rooms.
 func TestRooms(t *testing.T) {
+	proc.Slow(t)
 	_, err := exec.LookPath("python3")
 	testenv.Lacks(t, "python", err)
 	peer.Need(t, "browser")

@@ -19,7 +19,7 @@ import (
 )
 
 func TestCometJoins(t *testing.T) {
-	proc.Repeats(t, "the tests of Oort, Seti and objects in package java")
+	proc.Repeats(t, "the tests of Oort and Seti in package java")
 	runGenerations(t, generations, testCometJoins)
 }
 

@@ -15,6 +15,7 @@ import (
 )
 
 func TestApplicationRequests(t *testing.T) {
+	proc.Slow(t)
 	runGenerations(t, generations, func(t *testing.T, generation string) { keepLogins(t, generation) })
 }
 

@@ -14,3 +14,11 @@ func Repeats(tb testing.TB, first string) {
 		tb.Skipf("skipped: repeats %s; set %s=on to run it", first, testenv.ThoroughVar)
 	}
 }
+
+// Slow likewise leaves a test to the thorough run. It is for one that takes long, and that no guarantee in the README depends on.
+func Slow(tb testing.TB) {
+	tb.Helper()
+	if !testenv.Thorough() {
+		tb.Skipf("skipped: slow; set %s=on to run it", testenv.ThoroughVar)
+	}
+}
