@@ -11,6 +11,7 @@ issues:
   max-same-issues: 0
 
 linters:
+  # govet is missing because .ci/run calls go vet itself.
   default: none
   enable:
     - bodyclose
@@ -20,7 +21,6 @@ linters:
     - errorlint
     - forbidigo
     - gocheckcompilerdirectives
-    - govet
     - ineffassign
     - intrange
     - makezero

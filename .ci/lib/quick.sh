@@ -86,10 +86,13 @@ quick() {
 	fi
 
 	run_stage gofmt format_changed
+	if [ -n "$touched" ]; then
+		run_stage vet 'vet $touched'
+	fi
 	if touches '^\.golangci\.yml$'; then
 		run_stage lint 'lint ./...'
 	elif [ -n "$touched" ]; then
-		run_stage lint 'lint $touched' # which includes go vet's analysers
+		run_stage lint 'lint $touched'
 	fi
 	if touches '\.(m?js|m?ts|tsx)$|^\.ci/js/'; then
 		run_stage javascript javascript
