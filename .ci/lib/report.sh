@@ -17,7 +17,10 @@ run_stage() {
 }
 
 # logged COMMAND...: keeps the output of the current stage's tests for the summary.
-logged() { "$@" 2>&1 | tee -a "$logs/$name"; }
+logged() { "$@" 2>&1 | tee -a "$(log_of "$name")"; }
+
+# log_of STAGE: the name of a search's step may have slashes.
+log_of() { echo "$logs/${1//\//_}"; }
 
 # summary FILE: the failed tests in the output of go test, each with the first lines that it printed, and their packages.
 # The same for a panic, a data race, and a package that does not compile. What is left out are the logs of processes,
@@ -42,9 +45,9 @@ report() {
 	fi
 	printf 'FAILED: %s\n' "${failed[@]}"
 	for name in "${failed[@]}"; do
-		if [ -e "$logs/$name" ]; then
+		if [ -e "$(log_of "$name")" ]; then
 			printf '\n%s:\n' "$name"
-			summary "$logs/$name"
+			summary "$(log_of "$name")"
 		fi
 	done | head -n 100
 	return 1

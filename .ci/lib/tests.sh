@@ -10,37 +10,32 @@ thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
 # race COMMAND ARGUMENT...: by default, each test binary would sleep for a second before it exits.
 race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 
+# largest_copies are the tests of backup that take longest under the race detector. The stage race-all has them.
+largest_copies='^Test(LargestRecordsAreCopied|ErasureClaimsALogAndSavesItInManyChunks|DamagedRecordFailsTheBackup|HolesInOtherNATS)'
+
 # Before a landing, the race detector gets the libraries that have a lock or an atomic value.
 # The balancer's tests use real sockets, so those that need virtual time are left out.
 race_libraries() {
 	local packages status=0
 	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
-		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,web}/... | sort -u) || return 1
-	race go_test $packages || status=1
+		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,store,web}/... | sort -u) || return 1
+	race go_test -skip "$largest_copies" $packages || status=1
 	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
 	return $status
 }
 
-race_all() {
-	local status=0
-	race thoroughly ./... || status=1
-	simulations -race -timeout 30m || status=1
-	return $status
-}
+# simulations runs the tests that the other stages skip as long simulations.
+simulations() { HALLEY_TEST_SIMULATIONS=on go_test -run "$(tests_calling testenv.LongSimulation)" $(simulated_packages); }
 
-# simulations ARGUMENT...: runs the tests that the other stages before a landing skip as long simulations. The stage random plays
-# more rounds of them.
-simulations() {
-	HALLEY_TEST_SIMULATIONS=on go_test "$@" -run "$(tests_calling testenv.LongSimulation)" $(packages_with 'testenv\.LongSimulation\(' '')
-}
+simulated_packages() { packages_with 'testenv\.LongSimulation\(' ''; }
 
-# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets: over TLS here, and plain in the stage
-# race. The other packages that have more to test in a thorough run go with them, except for the simulations. So do those with
-# tests that need root or many files.
+# sockets is for the packages that have more to test in a thorough run, or with root or many files. A search plays the further
+# rounds of simcloud, and the stages race and tls have the balancer.
 sockets() {
 	local packages
-	packages=$(packages_with 'testenv\.((NeedRealTime|Rounds|Thorough|NeedFiles)\(|Need\(t, "root")' '' | grep -v /simcloud) || return 1
-	HALLEY_TEST_TLS=on thoroughly $packages
+	packages=$(packages_with 'testenv\.((NeedRealTime|Rounds|Thorough|NeedFiles)\(|Need\(t, "root")' '' | grep -vE '/simcloud$|^./balancer$') ||
+		return 1
+	thoroughly $packages
 }
 
 # Without a list of packages, go test prints the counts of the sites also when all pass.
@@ -48,7 +43,7 @@ yardstick() { (cd balancer/internal/yardstick && go_test -timeout 20m -run Seede
 
 portable() {
 	local status=0
-	HALLEY_TEST_SIMULATIONS=on .ci/portable || status=1
+	.ci/portable || status=1
 	HALLEY_TEST_THOROUGH=on .ci/portable ./balancer ./comet || status=1
 	return $status
 }
@@ -89,11 +84,24 @@ bounds() {
 	HALLEY_STRICT=1 go_test -tags "$1" -p 1 -timeout 15m -run Bound $packages
 }
 
-# slow_tests runs what has the tag full and no stage of its own. It finds the tests by that tag, so that none is forgotten.
+# benchmarks runs each measurement at a small size, so that it still works when somebody needs it.
+benchmarks() {
+	local status=0
+	go_test -tags e2e,full -timeout 20m -run Small ./e2e/bench || status=1
+	HALLEY_USERS=15 go_test -tags e2e,full -run CostOfMessagesForUsers ./e2e/released || status=1
+	go_test -tags e2e,full -run 'EraseTimes/^200000$/nodes=1' ./e2e/store -erase-rounds 1 || status=1
+	go_test -tags e2e,full -run 'BackupTimes/^(fill|200000)$' ./e2e/store -backup-rounds 1 || status=1
+	go_test -tags e2e,full -run ReturnsToAFullLog ./e2e/store -full-log "$logs/full-log" || status=1
+	rm -rf "$logs/full-log"
+	return $status
+}
+
+# slow_tests runs what has the tag full, and belongs neither to another stage nor to the search. It finds the tests by that tag, so
+# that none is forgotten.
 slow_tests() {
 	local tests alone status=0
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
-		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$|^./e2e/combinations/') || return 1
+		grep -vE 'TestMain$|Bound|^./e2e/bench/.*Small|TestRealPods$|^./e2e/combinations/|Test(Twenty|Plain)Seeds$') || return 1
 	alone=":func $(tests_calling proc.NeedMachine | tr -d ^)"
 	run_listed "$(grep -vE "$alone" <<<"$tests")" || status=1
 	run_listed "$(grep -E "$alone" <<<"$tests")" -p 1 || status=1
@@ -106,44 +114,34 @@ run_listed() {
 		$(cut -d: -f1 <<<"$1" | xargs -n 1 dirname | sort -u)
 }
 
-random_seeds() {
-	local status=0
-	go_test -tags e2e -run AnyMoment ./e2e/moves -seed 0 || status=1
-	go_test -tags e2e -run RandomPoints ./e2e/resume -seed 0 || status=1
-	local -x HALLEY_TEST_SIMULATIONS=on
-	go_test -timeout 40m ./balancer -run SeededSchedules -schedules 40 || status=1
-	HALLEY_SEED=random thoroughly -count=10 -timeout 40m ./internal/test/simcloud || status=1
-	return $status
-}
-
-shuffled() {
-	local status=0
-	for _ in 1 2 3 4 5; do
-		HALLEY_TEST_SIMULATIONS=on go_test -shuffle=on ./... || status=1
-	done
-	return $status
-}
-
-# fuzz FUNCTION: builds the tests of each package with fuzz targets once, and has the function run each target. All begin
-# with the seeds in their testdata.
+# fuzz runs each fuzz target briefly. All begin with the seeds in their testdata.
 fuzz() {
-	local packages package target binary=$logs/fuzz.test status=0
+	local packages package target status=0
 	packages=$(packages_with '^func Fuzz' '') || return 1
 	for package in $packages; do
-		go test -c -vet=off -fuzz . -o "$binary" "$package" || {
+		build_fuzzer "$package" || {
 			status=1
 			continue
 		}
-		for target in $(cd "$package" && "$binary" -test.list '^Fuzz'); do
+		for target in $(fuzz_targets "$package"); do
 			echo "$package $target"
-			(cd "$package" && "$1" "$binary" -test.run '^$' -test.fuzz "^$target\$" -test.fuzzminimizetime 10x \
-				-test.parallel "$(nproc)") || {
-				printf 'FAIL\t%s\n' "$package"
-				status=1
-			}
+			run_fuzzer briefly "$package" "$target" || status=1
 		done
 	done
 	return $status
+}
+
+# fuzz_targets PACKAGE
+fuzz_targets() { sed -nE 's/^func (Fuzz\w*)\(.*/\1/p' "$1"/*_test.go; }
+
+# build_fuzzer PACKAGE
+build_fuzzer() { go test -c -vet=off -fuzz . -o "$logs/fuzz.test" "$1"; }
+
+# run_fuzzer FUNCTION PACKAGE TARGET: the function runs the command that it is given, and limits it.
+run_fuzzer() {
+	(cd "$2" && "$1" "$logs/fuzz.test" -test.run '^$' -test.fuzz "^$3\$" -test.fuzzminimizetime 10x -test.parallel "$(nproc)") && return
+	printf 'FAIL\t%s\n' "$2"
+	return 1
 }
 
 # A number of runs finds what a change breaks. A run of the durable schedules is a thousand times as long as others.
@@ -152,7 +150,3 @@ briefly() {
 	case "$*" in *FuzzDurablePromise* | *FuzzDurableOverlap* | *FuzzMend*) runs=200 ;; esac
 	"$@" -test.fuzzcachedir "$logs/corpus" -test.fuzztime ${runs}x
 }
-
-# An interrupt ends it after FUZZTIME seconds: at a time limit of its own, Go now and then fails with "context deadline
-# exceeded". What was found is kept for the next run.
-at_length() { timeout --foreground --preserve-status -s INT "${FUZZTIME:-60}" "$@" -test.fuzzcachedir "$tools/corpus"; }

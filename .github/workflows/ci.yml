@@ -42,7 +42,7 @@ jobs:
             stages: fuzz
           # After the stage install, a test fails if its tool is missing, instead of being skipped.
           - name: race
-            stages: install sockets race
+            stages: install sockets tls race
             root: true
           - name: e2e
             stages: install docker e2e
@@ -90,6 +90,33 @@ jobs:
         run: .github/prepare-runner
       - name: Run all checks for a release
         run: sudo --preserve-env --set-home env "PATH=$PATH" .ci/run full
+
+  search:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
+          cache: false
+      # Where the last search stopped, and what its fuzzers have found. After a failure, the same steps run again.
+      - uses: actions/cache@v5
+        with:
+          path: |
+            ${{ runner.temp }}/cache/halley-ci/search-step
+            ${{ runner.temp }}/cache/halley-ci/corpus
+          key: search-${{ github.run_id }}
+          restore-keys: search-
+      - name: Prepare the runner
+        run: .github/prepare-runner
+      - name: Search for new faults
+        run: sudo --preserve-env --set-home env "PATH=$PATH" "XDG_CACHE_HOME=$RUNNER_TEMP/cache" .ci/run install search 240
 
   # This publishes nothing. A maintainer downloads the files from the run, and attaches them to a release.
   release-files:

@@ -66,11 +66,10 @@ echo "recorded $HALLEY_TEST_THOROUGH,$HALLEY_TEST_TLS,$HALLEY_TEST_SIMULATIONS,$
 	return calls
 }
 
-// Only these stages run the balancer's tests with the fast path before a change lands. Without their variables they would
-// still pass, in virtual time.
+// The stages tls and race run the balancer's tests with the fast path. Without their variables they would still pass, in virtual time.
 func TestStagesUseRealSockets(t *testing.T) {
 	var got []string
-	for _, call := range recordStages(t, "sockets", "race") {
+	for _, call := range recordStages(t, "sockets", "tls", "race") {
 		if call.hasPackage("balancer") {
 			got = append(got, call.thorough+","+call.tls)
 		}
