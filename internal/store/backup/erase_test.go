@@ -496,7 +496,9 @@ func TestErasureInABackup(t *testing.T) {
 	s, to := newNode(t), newNode(t)
 	p, path := s.plant(), s.save().path
 	whole := must(os.ReadFile(path))
-	mustDo(t, must(createPartial(filepath.Dir(path), must(filepath.EvalSymlinks(path)))).Close()) // A killed command has left it.
+	linked := filepath.Join(t.TempDir(), "link")
+	mustDo(t, os.Symlink(filepath.Dir(path), linked))
+	mustDo(t, must(createPartial(linked, filepath.Join(linked, filepath.Base(path)))).Close()) // A killed command has left it.
 	if r := must(EraseInFile(t.Context(), path, p.selection, true, noProgress)); r.Messages != 3 || !slices.Equal(must(os.ReadFile(path)), whole) {
 		t.Errorf("a dry run gives %+v, or has changed the file", r)
 	}

@@ -74,7 +74,8 @@ func findReplaceable(path string) (target string, exists bool, err error) {
 
 // partialPrefixOf returns how the names of a backup's partial files begin.
 func partialPrefixOf(path string) string {
-	absolute, _ := filepath.Abs(path) // The file's folder has been found.
+	folder, _ := filepath.EvalSymlinks(filepath.Dir(path)) // Without its folder, the backup fails anyway.
+	absolute, _ := filepath.Abs(filepath.Join(folder, filepath.Base(path)))
 	sum := sha256.Sum256([]byte(absolute))
 	return fmt.Sprintf("%s%x-", partialPrefix, sum[:8])
 }
