@@ -1,12 +1,13 @@
 # Runs the README's test command as a newcomer would: without root, behind a proxy, and with few open files.
 
 # readme_test is the command itself, in surroundings that tests must not depend on. Nothing listens at the proxy's address.
-# With so few files, few tests of a package run at a time. Those of backup mostly wait, so they begin first, beside the others.
+# The stage vet has analysed the code already. Some packages mostly wait, so one more runs at a time than there are processors.
 readme_test='
 	[ "$(id -u)" -ne 0 ] &&
 	ulimit -n 1024 &&
 	export HTTP_PROXY=http://127.0.0.1:9 HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY= no_proxy= &&
-	go test -count=1 -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 1)) ./internal/store/backup ./...'
+	export GOFLAGS="$GOFLAGS -count=1 -vet=off -p=$(($(getconf _NPROCESSORS_ONLN) + 1))" &&
+	go test ./...'
 
 test_as_newcomer() {
 	go mod download || return 1

@@ -15,6 +15,7 @@ import (
 // a time, and all sessions are judged before the next, so that a later end cannot hide a gap.
 
 func TestPlainChannelsBehindAProxy(t *testing.T) {
+	proc.Slow(t)
 	proc.NeedMachine(t) // The sessions of a comet that stops have only seconds to move.
 	site := startEdgeSite(t)
 	users := startEdgeUsers(t, site)

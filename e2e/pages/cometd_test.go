@@ -134,6 +134,7 @@ func (m *move) talk(when string) {
 // A cloud of two Java servers becomes one of three comets by the commands of the page. Two steps are taken back
 // and done again. The same clients are there all the time.
 func TestFromCometD(t *testing.T) {
+	proc.Slow(t)
 	m := &move{
 		page: open(t, "reference/from-cometd.md", "66"), cloud: cloud.New(t),
 		java: map[string]*peer.Java{}, running: map[string]*proc.Process{},

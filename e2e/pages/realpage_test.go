@@ -76,6 +76,7 @@ cometd.init(%q);
 
 // Both pages begin at the server that is killed, because the other is a backup.
 func TestChaosJudgesRealPages(t *testing.T) {
+	proc.Slow(t)
 	proc.NeedMachine(t)
 	a, profiles := withPageScript(t)
 	peer.Need(t, "node9")
