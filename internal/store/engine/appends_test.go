@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -13,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/store/readwire"
 	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A request is stored whole, or refused.
@@ -66,7 +66,7 @@ func TestAppendToAFormerLogIsNeitherStoredNorConfirmed(t *testing.T) {
 // A request that waited behind a stalled write must not be stored long after its comet has reported it as in doubt.
 func TestRequestIsAbandonedWhenItsCometHasGivenUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		r, err := parseAppend(&nats.Msg{Data: pack.Append([]byte("halley-default LOG "), pack.KeyOf("k"), "a", "", "", nil)})
 		if time.Sleep(requestLife); err != nil || r.IsAbandoned() {
 			t.Fatalf("the request is abandoned too early, or has the error %v", err)
