@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bytes"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -37,6 +38,48 @@ func TestEditsOfPlainAndUnusualHeads(t *testing.T) {
 		}
 		if got := string(a.Edit([]byte(answer), allEdits, new([]byte))); got != want {
 			t.Errorf("%q: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
+// A plain answer without hop-by-hop headers takes a shortcut, which must overlook no edit.
+func TestEachEditAlone(t *testing.T) {
+	t.Parallel()
+	const kept = noContent + "A: sid=1\r\n"
+	const cookie = "Set-Cookie: sid=2\r\n"
+	data := []byte(kept + cookie + "\r\n")
+	a, err := ReadAnswer(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var room []byte
+	for rest, edits := range map[string]Edits{
+		"":                     {DropsCookie: allEdits.DropsCookie},
+		cookie + "X-Id: 1\r\n": {IDName: "X-Id", ID: []byte("1")},
+		cookie + "Set-Cookie: a=1\r\nSet-Cookie: b=2\r\n": {Cookies: []string{"a=1", "b=2"}},
+		cookie + "Strict-Transport-Security: a\r\n":       {HSTS: "a"},
+		cookie + "Connection: close\r\n":                  {Close: true},
+	} {
+		if got, want := string(a.Edit(data, edits, &room)), kept+rest+"\r\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestEditCopiesOnlyWhatChangesAndReusesItsRoom(t *testing.T) {
+	t.Parallel()
+	for _, length := range []int{0, MaxLoopAnswer} {
+		head := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", length)
+		a, err := ReadAnswer(head)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var room []byte
+		if got := a.Edit(head, Edits{}, &room); &got[0] != &head[0] {
+			t.Errorf("%q is copied, although nothing changes", head)
+		}
+		if first, second := a.Edit(head, allEdits, &room), a.Edit(head, allEdits, &room); &first[0] != &second[0] {
+			t.Errorf("%q gets new room for each edit", head)
 		}
 	}
 }

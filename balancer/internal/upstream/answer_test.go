@@ -26,6 +26,7 @@ func TestReadAnswer(t *testing.T) {
 		{ok + "Content-Length: 2\r\nKeep-Alive: timeout=5\r\nA: b\r\n", "200 2 plain", ok + "Content-Length: 2\r\nA: b\r\n"},
 		{ok + "Connection: keep-alive\r\nUpgrade: h2c\r\nTE: x\r\nProxy-Connection: close\r\nContent-Length: 2\r\n", "200 2 plain", ok + "Content-Length: 2\r\n"},
 		{ok + "Connection: a, Content-Length, b\r\nA: b\r\nB: c\r\nC: d\r\nContent-Length: 2\r\n", "200 2", ok + "C: d\r\nContent-Length: 2\r\n"},
+		{ok + "Connection: Transfer-Encoding\r\nTransfer-Encoding: chunked\r\n", "200 -1", ok + "Transfer-Encoding: chunked\r\n"},
 		{ok + "Trailer: A\r\nContent-Length: 2\r\n", "200 2", ""},
 		{ok + long, fmt.Sprintf("200 %d", MaxLoopAnswer), ""},
 		{ok + "Content-Length: " + huge + "\r\n", "200 " + huge, ""},
