@@ -12,7 +12,7 @@ import (
 )
 
 func TestResumeAgainstTheDemo(t *testing.T) {
-	proc.Repeats(t, "TestReadmeFailoverWorksTwice of package pages")
+	proc.Repeats(t, "TestDemoFailoverWorksTwice of package pages")
 	t.Parallel()
 	testenv.Need(t, "curl")
 	listen := testenv.Addr(t)

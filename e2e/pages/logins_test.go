@@ -29,7 +29,7 @@ type loginSite struct {
 }
 
 func TestGuidesKeepLogins(t *testing.T) {
-	proc.Repeats(t, "TestFromHAProxy and TestFromCometD, with the logins of package webapp")
+	proc.Repeats(t, "TestFromHAProxy, with the logins of package webapp")
 	followGuides(t, "8")
 }
 

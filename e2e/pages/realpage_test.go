@@ -45,7 +45,7 @@ func withPageScript(t *testing.T) (a *application, profiles string) {
 }
 
 func TestFailoverOfTheDemoPage(t *testing.T) {
-	proc.Repeats(t, "TestChaosJudgesRealPages")
+	proc.Slow(t)
 	proc.NeedMachine(t)
 	testenv.Need(t, "curl")
 	a, _ := withPageScript(t)
