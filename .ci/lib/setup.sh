@@ -87,7 +87,7 @@ start_docker() {
 	echo "dockerd did not start; its last lines:"
 	tail -n 20 "$log"
 	require=${require/,docker/}
-	echo "docker is no longer required: the compose scenario runs in network namespaces alone (e2e/netns)"
+	echo "docker is no longer required: only a thorough run still has the compose scenario, in network namespaces (e2e/netns)"
 }
 
 # start_dockerd DRIVER LOG: starts the daemon with this storage driver, and waits until it answers.
