@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bytes"
+	"iter"
 	"net/http"
 	"slices"
 
@@ -37,8 +38,9 @@ func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 		head = a.normalize(head)
 	}
 	out := slices.Grow((*room)[:0], len(data)+usualGrowth)
-	for line := range bytes.Lines(bytes.TrimSuffix(head[:len(head)-1], []byte{'\r'})) { // The empty line may end in either way.
-		switch name, value, _ := bytes.Cut(line, []byte{':'}); {
+	for line := range logicalLines(bytes.TrimSuffix(head[:len(head)-1], []byte{'\r'})) { // The empty line may end in either way.
+		name, value, _ := bytes.Cut(line, []byte{':'})
+		switch name = bytes.TrimRight(name, " "); {
 		case !isSwitch && framing.IsHopByHop(name), equalFold(name, e.IDName):
 			continue
 		case e.DropsCookie != nil && equalFold(name, "Set-Cookie"):
@@ -64,6 +66,23 @@ func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 	}
 	*room = append(append(out, lineEnd...), body...)
 	return *room
+}
+
+// logicalLines is like [bytes.Lines], but yields all lines of a folded header together. Only a 101 still has such headers.
+func logicalLines(head []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		begin, end := 0, 0
+		for line := range bytes.Lines(head) {
+			end += len(line)
+			if isContinued := end < len(head) && isBlank(head[end]); isContinued {
+				continue
+			}
+			if !yield(head[begin:end]) {
+				return
+			}
+			begin = end
+		}
+	}
 }
 
 // normalize returns the head with one line for each header and one way of framing, and without the headers that Connection names.

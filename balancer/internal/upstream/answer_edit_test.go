@@ -84,6 +84,25 @@ func TestEditCopiesOnlyWhatChangesAndReusesItsRoom(t *testing.T) {
 	}
 }
 
+// A line that was left over would continue the header before it, and the client would refuse the WebSocket.
+func TestHeadersOfA101AreRemovedWithAllTheirLines(t *testing.T) {
+	t.Parallel()
+	const begin, kept = "HTTP/1.1 101 Go\r\nSec-WebSocket-Accept: a\r\n", "A : b\r\n c\r\n"
+	for _, removed := range []string{
+		"X-Id:\r\n 2\r\n", "X-Id: 2\n\t3\n 4\n", "X-Id : 2\r\n",
+		"Set-Cookie: sid=2;\r\n Path=/\r\n", "Set-Cookie:\r\n sid=2\r\n", "Set-Cookie : sid=2\r\n",
+	} {
+		answer := []byte(begin + removed + kept + removed + "\r\n")
+		a, err := ReadAnswer(answer)
+		if err != nil {
+			t.Fatalf("%q: %v", answer, err)
+		}
+		if got, want := string(a.Edit(answer, allEdits, new([]byte))), begin+kept+allAdded; got != want {
+			t.Errorf("%q: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
 // Whatever a server sends, the edits take effect and leave the status, the framing and the body alone.
 func FuzzEdit(f *testing.F) {
 	for answer := range editedAnswers {
