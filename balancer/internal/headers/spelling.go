@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/valyala/fasthttp"
 )
@@ -91,6 +92,9 @@ func KeepNamesOf(ctx *fasthttp.RequestCtx, head []byte) {
 
 // RestoreNames applies the saved spellings to the answer's headers. Call it last: afterwards fasthttp can
 // no longer look them up.
+//
+// A header that is also announced as a trailer keeps fasthttp's spelling, and so does the announcement. If either were set again,
+// fasthttp would take the header out of the head.
 func RestoreNames(ctx *fasthttp.RequestCtx) {
 	s := spellingOf(ctx)
 	if s == nil {
@@ -100,8 +104,11 @@ func RestoreNames(ctx *fasthttp.RequestCtx) {
 	var headers []header
 	h := &ctx.Response.Header
 	h.DisableNormalizing()
+	mayRespellTrailer := s.trailer != "" && len(h.PeekTrailerKeys()) > 0
 	for name, value := range h.All() {
-		if !isWrittenByFasthttp(name) {
+		if isAnnounced := slices.ContainsFunc(h.PeekTrailerKeys(), func(key []byte) bool { return bytes.Equal(key, name) }); isAnnounced {
+			mayRespellTrailer = false
+		} else if !isWrittenByFasthttp(name) {
 			headers = append(headers, header{string(name), string(value)})
 		}
 	}
@@ -114,7 +121,7 @@ func RestoreNames(ctx *fasthttp.RequestCtx) {
 		}
 		h.Add(one.name, one.value)
 	}
-	if s.trailer != "" && len(h.PeekTrailerKeys()) > 0 {
+	if mayRespellTrailer {
 		_ = h.SetTrailer(s.trailer) // this value was accepted before
 	}
 }
