@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestHowAConnectionEndsAfterItsCloseFrame(t *testing.T) {
@@ -88,6 +89,9 @@ func TestInputIsHandledAfterAFailedWrite(t *testing.T) {
 	t.Parallel()
 	for name, isReset := range map[string]bool{"a reset sets no time limit": true, "another error sets one": false} {
 		t.Run(name, func(t *testing.T) {
+			if isReset {
+				testenv.NeedLinux(t, testenv.TCPState)
+			}
 			run(t, func(t *testing.T, o *fakeOwner, _ net.Conn) {
 				conn := &unwritable{Conn: o.conn, isReset: isReset, fail: make(chan struct{})}
 				o.conn, o.replySize = conn, replyLimit

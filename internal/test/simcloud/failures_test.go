@@ -196,6 +196,9 @@ func TestGossipSplitsAndHeals(t *testing.T) {
 func TestBalancerRestarts(t *testing.T) {
 	for name, end := range map[string]func(*simcloud.Balancer){"stopped": (*simcloud.Balancer).Stop, "killed": (*simcloud.Balancer).Kill} {
 		t.Run(name, func(t *testing.T) {
+			if name == "killed" { // Elsewhere, a comet responds to the dead polls, and must then end their sessions.
+				testenv.NeedLinux(t, testenv.Hangups)
+			}
 			play(t, func(s *scene) {
 				began := time.Now()
 				end(s.balancer)
