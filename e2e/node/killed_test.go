@@ -12,9 +12,8 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// Two balancers behind one address, as a router or a floating address has it. One is
-// killed under load: its clients go on by the other with the sessions that they have,
-// those who poll and those with a WebSocket, and get what comes then, once.
+// Two balancers share one address, and one of them is killed under load. Its clients continue their sessions through the other,
+// and get each message once. They use acknowledgements, because a message in transit would rightly end their sessions otherwise.
 func TestKilledBalancer(t *testing.T) {
 	proc.Repeats(t, "the rows of TestAnswers in which a balancer is killed or relieved")
 	c := cloud.New(t)
@@ -28,7 +27,11 @@ func TestKilledBalancer(t *testing.T) {
 	for _, m := range comets {
 		lost += m.Unknown()
 	}
-	all := start(t, "http://"+front.Addr()+cloud.Path, "72", ticks, clients())
+	options := clients()
+	for i := range options {
+		options[i].Ack = true
+	}
+	all := start(t, "http://"+front.Addr()+cloud.Path, "72", ticks, options)
 	ticker := startTicker(t, comets[0], all...)
 
 	marks := map[*peer.Client]int{}
@@ -52,9 +55,11 @@ func TestKilledBalancer(t *testing.T) {
 			return nil
 		})
 	}
-	ticker.finish()
+	verdicts := ticker.finish()
 	for i, p := range all {
-		copies(t, p)
+		if err := verdicts[i].ErrUnlessContinued(); err != nil {
+			t.Error(err)
+		}
 		first := p.Handshaken(proc.Patience, 0).ClientID
 		for _, e := range p.All() {
 			if e.Event == "connected" && e.ClientID != first {
