@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -20,7 +21,11 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func TestMain(m *testing.M) { testenv.Main(m) }
+// These tests mostly wait for a log to settle, and each has few files open, so many run at a time also under a low limit on files.
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "16") // A number is accepted, and the command line can still change it.
+	testenv.Main(m)
+}
 
 func must[T any](v T, err error) T {
 	if err != nil {
