@@ -19,7 +19,7 @@ race_libraries() {
 	local packages status=0
 	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
 		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,store,web}/... | sort -u) || return 1
-	race go_test -skip "$largest_copies" $packages || status=1
+	race go_test -skip "$largest_copies" ./internal/store/backup $packages || status=1 # It mostly waits, so it begins first.
 	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
 	return $status
 }
