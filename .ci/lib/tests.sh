@@ -11,16 +11,19 @@ thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
 race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 
 # largest_copies are the tests of backup that take longest under the race detector. The stage race-all has them.
-largest_copies='^Test(LargestRecordsAreCopied|ErasureClaimsALogAndSavesItInManyChunks|DamagedRecordFailsTheBackup|HolesInOtherNATS)'
+largest_copies='^Test(LargestRecordsAreCopied|ErasureClaimsALogAndSavesItInManyChunks|GuardGrowsWithTheLog|DamagedRecordFailsTheBackup|HolesInOtherNATS)'
 
 # Before a landing, the race detector gets the libraries that have a lock or an atomic value.
-# The balancer's tests use real sockets, so those that need virtual time are left out.
+# The balancer's tests use real sockets, so those that need virtual time are left out. They often wait, so they run beside the others.
 race_libraries() {
-	local packages status=0
+	local packages balancer status=0
 	packages=$(go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{println $.ImportPath}}{{end}}{{end}}' \
 		./balancer/internal/... ./bayeux/... ./cluster/... ./comet/... ./internal/{files,loglimit,net,program,store,web}/... | sort -u) || return 1
+	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer >"$logs/balancer-output" 2>&1 &
+	balancer=$!
 	race go_test -skip "$largest_copies" ./internal/store/backup $packages || status=1 # It mostly waits, so it begins first.
-	race thoroughly -skip "$(tests_calling testenv.NeedVirtualTime)" ./balancer || status=1
+	wait $balancer || status=1
+	cat "$logs/balancer-output"
 	return $status
 }
 
