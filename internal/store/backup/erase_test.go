@@ -311,14 +311,20 @@ func TestErasureIsRefusedUnderACometOfTheFormerRelease(t *testing.T) {
 func TestExpiredMessageLeavesTheDiskOfAQuietLog(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
-	c := s.fill(1, func(c *jetstream.Config) { c.MaxAge = 2 * time.Second })
-	var last store.Record
+	c, stop := s.comet(func(c *jetstream.Config) { c.MaxAge = 2 * time.Second })
+	appendAll(t, c, []store.Entry{entry(0)})
 	for i, pace := 0, time.Tick(100*time.Millisecond); storetest.FilesWith(s.dir, "message-0-") != nil; i++ {
-		if last = storetest.Append(t, c, "/a/x", fmt.Sprint(i)); i > 200 {
+		if storetest.Append(t, c, "/a/x", fmt.Sprint(i)); i > 200 {
 			t.Fatal("the message stays on the disk")
 		}
 		<-pace
 	}
+	stop()
+	unlimited := s.info().Config
+	unlimited.MaxAge = 0 // Otherwise messages would expire while they are read.
+	mustDo(t, s.alter(unlimited))
+	c, _ = s.comet(func(c *jetstream.Config) { c.Passive = true })
+	last := storetest.Append(t, c, "/a/x", "last")
 	if all := s.records(); len(all) == 0 || all[0].Channel == "" || all[len(all)-1].Position != last.Position {
 		t.Errorf("got %+v", all)
 	}

@@ -22,8 +22,11 @@ import (
 )
 
 // These tests mostly wait for a log to settle, and each has few files open, so many run at a time also under a low limit on files.
+// Under the race detector they compute more, and keep the usual number.
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "16") // A number is accepted, and the command line can still change it.
+	if !testenv.Race {
+		_ = flag.Set("test.parallel", "16") // A number is accepted, and the command line can still change it.
+	}
 	testenv.Main(m)
 }
 
