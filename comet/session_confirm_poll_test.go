@@ -14,6 +14,7 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 	const (
 		javaScript = `,"advice":{"timeout":60000,"interval":0}`
 		faye       = `,"version":"1.0","supportedConnectionTypes":["in-process","long-polling"]`
+		java       = `"supportedConnectionTypes":["long-polling"],"channel":"/meta/handshake","id":"1","version":"1.0"`
 		atOnce     = `,"advice":{"timeout":0}`
 		hurried    = `,"advice":{"timeout":0,"halley.rewrite":"hurried"}`
 		resent     = `,"advice":{"timeout":0,"halley.rewrite":"resent"}`
@@ -37,8 +38,14 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 		"the browser repeats the poll":   {handshake: javaScript, nextID: 4, mustEnd: true},
 		"it repeats a quiet poll":        {handshake: javaScript, isQuiet: true, nextID: 4},
 		"JavaScript goes on":             {handshake: javaScript, nextID: 5},
-		"Java retries":                   {pause: time.Second, nextID: 5, nextAdvice: atOnce, mustEnd: true},
-		"a program collects the rest":    {nextID: 5, nextAdvice: atOnce},
+		"a page is reloaded":             {handshake: javaScript, nextID: 1, nextAdvice: atOnce, mustEnd: true},
+		"it has the same id by chance":   {handshake: javaScript, nextID: 4, nextAdvice: atOnce, mustEnd: true},
+		"a quiet page is reloaded":       {handshake: javaScript, isQuiet: true, nextID: 1, nextAdvice: atOnce},
+		"Java retries":                   {handshake: java, nextID: 5, nextAdvice: atOnce, mustEnd: true},
+		"Java lacks only a reply":        {handshake: java, isQuiet: true, nextID: 5, nextAdvice: atOnce},
+		"a port of CometD retries":       {pause: time.Second, nextID: 5, nextAdvice: atOnce, mustEnd: true},
+		"a program in Java collects":     {handshake: java + `,"minimumVersion":"1.0"`, nextID: 5, nextAdvice: atOnce},
+		"a program collects the rest":    {handshake: `,"supportedConnectionTypes":["long-polling"]`, nextID: 5, nextAdvice: atOnce},
 		"a program lets no poll wait":    {firstAdvice: atOnce, pause: time.Second, nextID: 5, nextAdvice: atOnce},
 		"a program always has one id":    {nextID: 4},
 		"Faye retries":                   {handshake: faye, nextID: 4, mustEnd: true},
@@ -50,7 +57,11 @@ func TestRepeatedPollEndsASessionThatLacksMessages(t *testing.T) {
 			t.Parallel()
 			testenv.Run(t, func(t *testing.T) {
 				f := start(t, func(c *Config) { c.Timeout = time.Second })
-				id := clientID(t, f.request("POST", "/cometd", `[{"channel":"/meta/handshake","id":"1"`+c.handshake+`}]`).body)
+				fields := c.handshake
+				if !strings.HasPrefix(fields, java) {
+					fields = `"channel":"/meta/handshake","id":"1"` + fields
+				}
+				id := clientID(t, f.request("POST", "/cometd", "[{"+fields+"}]").body)
 				connect := func(n int, advice string) string {
 					body := fmt.Sprintf(`[{"channel":"/meta/connect","clientId":%q,"id":"%d"%s}]`, id, n, advice)
 					return f.request("POST", "/cometd", body, "X-Forwarded-For: 192.0.2.1").body

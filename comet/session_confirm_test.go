@@ -114,7 +114,7 @@ func TestConnectConfirmsOnlyTheMessagesBeforeItsReply(t *testing.T) {
 		publish(f, publisher, "/b", 1)
 		client.hearsAndIsAsked(t)
 		publish(f, publisher, "/b", 2)
-		synctest.Wait()
+		time.Sleep(time.Second)
 		client.say(connectBody)
 		client.hearsAndIsAsked(t)
 		client.Close()
@@ -191,22 +191,58 @@ func TestEarlyReplyLeavesASlowListenerItsTime(t *testing.T) {
 	})
 }
 
-func TestEarlyReplyBeyondTheBudgetComesInTheNextPeriod(t *testing.T) {
+func TestEverySessionOfABusyCometIsAskedAtOnce(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		f := start(t, func(c *Config) { c.SweepPeriod = time.Second })
-		client, publisher := f.listening(), f.connected()
-		time.Sleep(time.Second / 2)
-		for f.earlyReplies.Take() {
+		f := start(t, nil)
+		clients := make([]*wsClient, 600)
+		for i := range clients {
+			clients[i] = f.listening()
 		}
-		publish(f, publisher, "/b", 1)
-		began := time.Now()
-		mustHold(t, client.hear(), `"data":1`)
-		mustHold(t, client.hear(), `"/meta/connect"`)
-		if waited := time.Since(began); waited <= 0 || waited > time.Second {
-			t.Errorf("the connect was answered after %v, want at the next sweep", waited)
+		publish(f, f.connected(), "/b", 1)
+		for _, c := range clients {
+			c.hearsAndIsAsked(t)
 		}
 	})
+}
+
+func TestEarlyRepliesAreSpaced(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	// The first message is asked for at once. The second one, and the connect that confirms the first, follow at these times.
+	for name, c := range map[string]struct{ connect, message, wantReply time.Duration }{
+		"the end of a burst":             {connect: 10 * ms, message: 50 * ms, wantReply: 250 * ms},
+		"a message before the connect":   {connect: 50 * ms, message: 10 * ms, wantReply: 250 * ms},
+		"a message that takes the reply": {connect: 10 * ms, message: 210 * ms, wantReply: 210 * ms},
+		"a distant client":               {connect: 300 * ms, message: 10 * ms, wantReply: 300 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				f := start(t, nil)
+				client, publisher := f.listening(), f.connected()
+				publish(f, publisher, "/b", 1)
+				client.hearsAndIsAsked(t)
+				began := time.Now()
+				time.AfterFunc(c.connect, func() { client.say(connectBody) })
+				time.Sleep(c.message)
+				publish(f, publisher, "/b", 2)
+				mustHold(t, client.hear(), `"data":2`)
+				if got := time.Since(began); got != c.message {
+					t.Errorf("the message came after %v, want %v", got, c.message)
+				}
+				mustHold(t, client.hear(), `"/meta/connect"`, `"interval":0`)
+				if got := time.Since(began); got != c.wantReply {
+					t.Errorf("the reply came after %v, want %v", got, c.wantReply)
+				}
+
+				client.say(connectBody)
+				f.waitHeld(client.id)
+				client.Close()
+				mustHold(t, f.askOnNewSocket(client.id, connectAtOnce), `"successful":true`)
+			})
+		})
+	}
 }
 
 func TestSessionThatMayHaveLostAMessageCannotMove(t *testing.T) {

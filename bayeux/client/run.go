@@ -131,6 +131,8 @@ func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision
 		Version:    bayeux.Version,
 		MinVersion: bayeux.Version,
 		Transports: usable,
+		// CometD's JavaScript client sends this too. A comet knows by it that a connect which asks for a reply at once is a retry.
+		Advice: &wireAdvice{Timeout: defaultHold.Milliseconds()},
 	}
 	if r.c.cfg.HandshakeExt != nil {
 		m.Ext = r.c.cfg.HandshakeExt()

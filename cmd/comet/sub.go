@@ -157,6 +157,9 @@ func (s *subscriber) subscribe() {
 			return
 		}
 	}
+	if s.everSubscribed {
+		fmt.Fprintln(s.warnings, "comet: subscribed again in a new session; messages may be missing, except on durable channels")
+	}
 	s.subscribed, s.everSubscribed = true, true
 	s.timeout.Stop()
 }

@@ -59,6 +59,11 @@ func TestSubReadsBackResumesAndTellsGaps(t *testing.T) {
 				if got, said := sub.stdout.String(), sub.stderr.String(); got != "/d/a \"before\"\n/d/a \"between\"\n" || strings.Contains(said, "gap") {
 					t.Errorf("printed\n%s%s", got, said)
 				}
+				const notice = "comet: subscribed again in a new session"
+				sub.says(sub.stderr, notice)
+				if said := sub.stderr.String(); strings.Count(said, notice) != 1 {
+					t.Errorf("want one notice for the second session, but it said:\n%s", said)
+				}
 				stop()
 				log.Wipe()
 				keeping(t, addr, log)

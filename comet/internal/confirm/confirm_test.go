@@ -102,7 +102,7 @@ func TestGoodbyeExcusesOnlyARefusedConnect(t *testing.T) {
 		"the response itself was lost": {"5", time.Second, false},
 	} {
 		testenv.Run(t, func(t *testing.T) {
-			tracker := New(CometDJavaScript)
+			tracker := New(CometD)
 			tracker.Connected(Connect{ID: "4", IsPoll: true, IsAlone: true}, never)
 			tracker.Responded()
 			stop := time.Now().Add(c.stopIsAfter)
@@ -114,22 +114,5 @@ func TestGoodbyeExcusesOnlyARefusedConnect(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestBudgetAllowsItsShareOfEachPeriod(t *testing.T) {
-	t.Parallel()
-	var budget Budget
-	for period, want := range map[time.Duration]int{time.Second: repliesPerSecond, time.Second / 4: repliesPerSecond / 4, time.Microsecond: 1} {
-		budget.Renew(period)
-		got := 0
-		for range 2 * repliesPerSecond {
-			if budget.Take() {
-				got++
-			}
-		}
-		if got != want {
-			t.Errorf("a period of %v allows %d replies, want %d", period, got, want)
-		}
 	}
 }

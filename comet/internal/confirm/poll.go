@@ -6,9 +6,9 @@ import (
 )
 
 // Nobody learns whether the response to a poll arrives, but the next connect shows when a poll has failed. Faye's client,
-// browsers and balancers repeat the connect with its id. CometD's clients pause, and then ask for a reply at once.
+// browsers and balancers repeat the connect with its id. CometD's clients ask for a reply at once.
 
-// minRetryPause is a little less than the second for which CometD's clients pause after a failure.
+// minRetryPause is a little less than the second for which ports of CometD's clients to other languages pause after a failure.
 const minRetryPause = 900 * time.Millisecond
 
 // Client is the library of a client, as far as its handshake shows that.
@@ -17,7 +17,7 @@ type Client uint8
 // The libraries that are told apart.
 const (
 	OtherClient Client = iota
-	CometDJavaScript
+	CometD             // its clients in JavaScript and Java, and Halley's in Go
 	Faye
 )
 
@@ -84,16 +84,16 @@ func (p poll) verdict(client Client, c Connect, stop time.Time) event {
 
 // isRetry reports whether a client sends c because a poll has failed.
 func (p poll) isRetry(client Client, id int64, c Connect) bool {
-	switch {
-	case id == 0 || p.id == 0:
-		return false
-	case client == Faye:
-		return id == p.id
-	case id == p.id: // A browser or a balancer has repeated the request. A page that was reloaded would ask for a reply at once.
-		return client == CometDJavaScript && !c.IsUrgent()
+	isRepeated := id != 0 && id == p.id
+	stopsWaiting := c.IsUrgent() && p.letsWait
+	switch client {
+	case Faye:
+		return isRepeated
+	case CometD:
+		// A page that is reloaded in the middle of a poll stops waiting too, and begins its ids again.
+		return stopsWaiting || (isRepeated && !c.IsUrgent())
 	}
-	// Other programs ask for a reply at once to collect what is left, but they do not pause first. The pause need not show
-	// if the client has failed before the response left, so it is not demanded of a client that is known to be CometD's.
+	// Other programs also ask for a reply at once to collect what is left, but they do not pause first.
 	hasPaused := time.Since(p.respondedAt) >= c.Interval+minRetryPause
-	return id > p.id && c.IsUrgent() && p.letsWait && (client == CometDJavaScript || hasPaused)
+	return stopsWaiting && hasPaused && p.id != 0 && id > p.id
 }

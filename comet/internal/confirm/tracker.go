@@ -7,6 +7,11 @@ const (
 	stopWindow = 15 * time.Second
 	// lastPollsTime is how long after its goodbye a balancer still relays the responses to polls.
 	lastPollsTime = 2 * time.Second
+
+	// An early reply and its connect cost more than a delivery, so a busy session's early replies are spaced. After minSpacing,
+	// the reply leaves with the next message. After maxSpacing, it leaves by itself.
+	minSpacing = 200 * time.Millisecond
+	maxSpacing = 250 * time.Millisecond
 )
 
 // Gossip is implemented by a cloud that hears the goodbyes of balancers.
@@ -20,6 +25,7 @@ type Tracker struct {
 	state     state
 	client    Client
 	hasPushed bool
+	askedAt   time.Time // when a reply last followed messages on a WebSocket
 	poll      poll
 }
 
@@ -34,6 +40,12 @@ func (t *Tracker) apply(e event) {
 
 // NeedsReply reports whether a message on a WebSocket waits for a connect reply to follow it.
 func (t *Tracker) NeedsReply() bool { return t != nil && t.state == unasked }
+
+// IsReplyDue reports whether such a reply is to be sent now.
+func (t *Tracker) IsReplyDue() bool { return t.NeedsReply() && time.Since(t.askedAt) >= minSpacing }
+
+// ReplyDelay returns how long a reply that is needed, but not yet due, may wait for a further message.
+func (t *Tracker) ReplyDelay() time.Duration { return maxSpacing - time.Since(t.askedAt) }
 
 // IsInDoubt reports whether a message is unconfirmed.
 func (t *Tracker) IsInDoubt() bool { return t != nil && t.state != confirmed }
@@ -53,7 +65,12 @@ func (t *Tracker) Pushed() {
 }
 
 // Replied is called when the session's WebSocket is given a connect reply behind all its messages.
-func (t *Tracker) Replied() { t.apply(eventReplied) }
+func (t *Tracker) Replied() {
+	if t.NeedsReply() {
+		t.askedAt = time.Now()
+		t.apply(eventReplied)
+	}
+}
 
 // Responded is called when the response to a poll has such a message.
 func (t *Tracker) Responded() {
