@@ -1,11 +1,15 @@
 package comet
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -128,6 +132,53 @@ func TestShortAndMixedPollsEndNoSession(t *testing.T) {
 					time.Sleep(2 * time.Second)
 				}
 			})
+		})
+	}
+}
+
+// abandonedConn is a client's connection after a change of networks. The comet is not told that it is closed.
+type abandonedConn struct{ net.Conn }
+
+func (c abandonedConn) Close() error { return c.SetDeadline(time.Now()) }
+
+func TestGoClientThatLosesAResponseGetsANewSession(t *testing.T) {
+	t.Parallel()
+	for _, isQuiet := range []bool{false, true} {
+		testenv.Run(t, func(t *testing.T) {
+			f := start(t, nil)
+			conns := make(chan net.Conn, 100)
+			cfg := client.DefaultConfig("http://comet/cometd")
+			cfg.Transports = []client.Transport{client.LongPolling}
+			cfg.Dial = func(context.Context, string, string) (net.Conn, error) {
+				conn, err := f.dial()
+				if err == nil {
+					t.Cleanup(func() { conn.Close() })
+					conns <- conn
+				}
+				return abandonedConn{conn}, err
+			}
+			c, err := client.New(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			go c.Run(t.Context())
+			time.Sleep(time.Second)
+			if err := c.Subscribe(t.Context(), "/b"); err != nil {
+				t.Fatal(err)
+			}
+			first := c.ClientID()
+
+			for len(conns) > 0 {
+				abandonedConn{<-conns}.Close()
+			}
+			synctest.Wait()
+			if !isQuiet {
+				f.channel("/b").Publish(nil, 1)
+			}
+			time.Sleep(2 * time.Second)
+			if breaks, goesOn := c.Stats().Breaks, c.ClientID() == first; breaks != 1 || goesOn != isQuiet {
+				t.Errorf("after %d breaks, the session goes on: %t; want 1 break and %t", breaks, goesOn, isQuiet)
+			}
 		})
 	}
 }

@@ -17,18 +17,22 @@ import (
 func TestPlainChannelsBehindAProxy(t *testing.T) {
 	proc.Slow(t)
 	proc.NeedMachine(t) // The sessions of a comet that stops have only seconds to move.
-	site := startEdgeSite(t)
+	site := startEdgeSite(t, 2)
 	users := startEdgeUsers(t, site)
 	defer users.stop()
 
-	for _, event := range listEdgeEvents(site, users) {
-		before := users.countSessions()
-		t.Log(time.Now().Format(clockFormat), event.name)
-		users.isEventOn.Store(true)
+	users.playAndJudge(listEdgeEvents(site, users))
+}
+
+func (e *edgeUsers) playAndJudge(events []edgeEvent) {
+	for _, event := range events {
+		before := e.countSessions()
+		e.t.Log(time.Now().Format(clockFormat), event.name)
+		e.isEventOn.Store(true)
 		event.play(event.victims)
-		users.isEventOn.Store(false)
-		users.awaitCaughtUp("after " + event.name)
-		event.judgeEnds(t, before, users.countSessions())
+		e.isEventOn.Store(false)
+		e.awaitCaughtUp("after " + event.name)
+		event.judgeEnds(e.t, before, e.countSessions())
 	}
 }
 

@@ -15,18 +15,18 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// edgeSite has nginx in front of a balancer, which gossips with two comets.
+// edgeSite has nginx in front of a balancer, which gossips with the comets.
 type edgeSite struct {
 	*plainCluster
 	balancer            *cloud.Balancer
 	balancerAddr, nginx string
 }
 
-func startEdgeSite(t *testing.T) *edgeSite {
+func startEdgeSite(t *testing.T, comets int) *edgeSite {
 	testenv.Need(t, "nginx")
 	s := &edgeSite{plainCluster: &plainCluster{Cloud: cloud.New(t), t: t}, balancerAddr: testenv.Addr(t), nginx: testenv.Addr(t)}
 	s.APIToken = strings.Repeat("t", 40)
-	for i := range 2 {
+	for i := range comets {
 		m := &plainComet{name: fmt.Sprint("comet", i+1), addr: testenv.Addr(t)}
 		m.launch = func() *cloud.Comet {
 			// No session may expire, however long a client or the balancer takes to return.
