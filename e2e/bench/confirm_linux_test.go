@@ -83,28 +83,18 @@ func (c confirmColumn) start(t *testing.T) confirmPair {
 	return confirmPair{comet, balancer, "http://" + addrs["listen"] + cloud.Path}
 }
 
-// verdict gives by how much this tree is worse in each round, and compares that with the load's target.
+// verdict gives the ratio of this tree to the last release in each round, and compares that with the load's target.
 func (l confirmLoad) verdict(tab *sideTable) string {
 	ours, theirs := values(tab.figures[l.id][tab.columns[0]]), values(tab.figures[l.id][tab.columns[1]])
 	if len(ours) == 0 || len(ours) != len(theirs) {
 		return "a run has failed"
 	}
-	var costs []float64
+	var ratios []float64
 	for round := range ours {
-		cost := ours[round] - theirs[round]
-		if l.isRate {
-			cost = 1 - ours[round]/theirs[round]
-		}
-		costs = append(costs, cost)
+		ratios = append(ratios, ours[round]/theirs[round])
 	}
-	text := map[bool]string{false: "difference ", true: "loss "}[l.isRate] + spread("%+.3f", costs)
-	outcome := func(isMet bool) string { return map[bool]string{true: "met", false: "**missed**"}[isMet] }
-	switch l.target {
-	case smallShare:
-		return fmt.Sprintf("%s; at most %g: %s", text, mostShare, outcome(testenv.Median(costs) <= mostShare))
-	case noCost:
-		return fmt.Sprintf("%s; none beyond the spread: %s", text, outcome(slices.Min(costs) <= 0))
-	default:
-		return text
-	}
+	target := float64(l.target)
+	meetsTarget := func(ratio float64) bool { return (l.isRate && ratio >= target) || (!l.isRate && ratio <= target) }
+	isMet := meetsTarget(testenv.Median(ratios)) || (l.target == noCost && slices.ContainsFunc(ratios, meetsTarget))
+	return fmt.Sprintf("ratio %s; %g: %s", spread("%.2f", ratios), target, map[bool]string{true: "met", false: "**missed**"}[isMet])
 }

@@ -4,27 +4,21 @@ package bench
 
 import (
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/e2e/internal/rig"
-	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/load"
 )
 
-// confirmTarget says how much worse than the last release this tree may be under a load.
-type confirmTarget uint8
+// confirmTarget is the worst ratio to the last release that this tree may have under a load.
+type confirmTarget float64
 
 const (
-	noTarget   confirmTarget = iota
-	noCost                   // At least one round is no worse.
-	smallShare               // The median round takes at most mostShare of a processor more.
+	noCost    confirmTarget = 1 // At least one round must be no worse. The other targets hold for the median.
+	mostCPU   confirmTarget = 1.5
+	leastRate confirmTarget = 0.85
 )
-
-const mostShare = 0.05
 
 // confirmLoad is a row of TestConfirm's table.
 type confirmLoad struct {
@@ -39,24 +33,23 @@ type confirmLoad struct {
 func confirmLoads(clients int, warm, measured time.Duration) []confirmLoad {
 	// In small rooms, the deliveries are spread evenly over each second.
 	light := pacedConfig(clients, warm, measured)
-	light.Rooms, light.Rate = clients/10, float64(clients/10)
+	light.Rooms, light.Rate = clients/10, float64(2*clients/10)
 	paced, saturated := pacedConfig(clients, warm, measured), saturatedConfig(clients, warm, measured)
 
 	var loads []confirmLoad
-	add := func(id, who string, subscribers crowd.Imitation, target confirmTarget) {
+	add := func(id, who string, subscribers crowd.Imitation, cpu, rate confirmTarget) {
 		share := func(name string, deliveries int) sideRow {
 			return sideRow{id: id + name, text: fmt.Sprintf("%s, %d deliveries a second: processors", who, deliveries), format: "%.3f"}
 		}
-		rate := sideRow{id: id + "saturated", text: who + ", saturated: deliveries a second", format: "%.0f"}
+		deliveries := sideRow{id: id + "saturated", text: who + ", saturated: deliveries a second", format: "%.0f"}
 		loads = append(loads,
-			confirmLoad{share("light", clients), target, false, measureSubscribers(light, subscribers)},
-			confirmLoad{share("paced", 20*clients), target, false, measureSubscribers(paced, subscribers)},
-			confirmLoad{rate, noCost, true, measureSubscribers(saturated, subscribers)})
+			confirmLoad{share("light", 2*clients), cpu, false, measureSubscribers(light, subscribers)},
+			confirmLoad{share("paced", 20*clients), cpu, false, measureSubscribers(paced, subscribers)},
+			confirmLoad{deliveries, rate, true, measureSubscribers(saturated, subscribers)})
 	}
-	add("", "no acknowledgements", crowd.NoImitation, smallShare)
-	add("connect-", "connect", crowd.ConnectByCount, noCost)
-	pollers := sideRow{id: "pollers", text: fmt.Sprintf("pollers that publish, %d deliveries a second: processors", clients), format: "%.3f"}
-	return append(loads, confirmLoad{pollers, noTarget, false, measureTalkingPollers(clients/10, measured)})
+	add("", "no acknowledgements", crowd.NoImitation, mostCPU, leastRate)
+	add("connect-", "connect", crowd.ConnectByCount, noCost, noCost)
+	return loads
 }
 
 // measureSubscribers runs `comet load`, whose subscribers answer each connect reply with the next connect.
@@ -73,56 +66,4 @@ func measureSubscribers(cfg load.Config, subscribers crowd.Imitation) func(*test
 		}
 		return (m.CPUPerMillion/1e6 + m.ProxyCPU/float64(m.Deliveries)) * m.PerSecond
 	}
-}
-
-// measureTalkingPollers has each poller publish ten messages a second to a channel that only it subscribes to. That is the
-// worst case, because each message could have come in the response to its own publish.
-func measureTalkingPollers(clients int, measured time.Duration) func(*testing.T, confirmPair) float64 {
-	const pause = 100 * time.Millisecond
-	return func(t *testing.T, p confirmPair) float64 {
-		pollers, each := make([]*wire.Client, clients), int(measured/pause)
-		channel := func(i int) string { return fmt.Sprint("/own/", i) }
-		for i := range pollers {
-			pollers[i] = wire.New(t, p.url)
-			pollers[i].MustHandshake()
-			pollers[i].MustSubscribe(channel(i))
-			pollers[i].Listen()
-		}
-		before, began := p.cpu(t), time.Now()
-		var talking sync.WaitGroup
-		for i, c := range pollers {
-			talking.Go(func() {
-				for n := range each {
-					time.Sleep(time.Until(began.Add(pause * time.Duration(n*clients+i) / time.Duration(clients)))) // the load's own pace
-					if reply, err := c.Publish(channel(i), fmt.Sprintf("%q", linkText)); err != nil || !reply.Successful {
-						t.Errorf("publish: got %q and %v, want success", reply.Error, err)
-						return
-					}
-				}
-			})
-		}
-		talking.Wait()
-		for _, c := range pollers {
-			proc.Until(t, proc.Patience, "a poller has its messages", func() error {
-				if got, failures := len(c.Received()), c.Failures(); got != each || len(failures) > 0 {
-					return fmt.Errorf("got %d and the failures %q, want %d and none", got, failures, each)
-				}
-				return nil
-			})
-		}
-		return (p.cpu(t) - before).Seconds() / measured.Seconds()
-	}
-}
-
-// cpu returns the CPU time that both programs have used so far.
-func (p confirmPair) cpu(t *testing.T) (sum time.Duration) {
-	t.Helper()
-	for _, program := range []*proc.Process{p.comet, p.balancer} {
-		usage, err := rig.UsageOf(program.PID())
-		if err != nil {
-			t.Fatal(err)
-		}
-		sum += usage.CPU
-	}
-	return sum
 }

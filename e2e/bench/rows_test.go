@@ -61,7 +61,7 @@ func scenarios(waiting, busy int, settled, warm, measured time.Duration) []scena
 		},
 		{
 			name: "modest", config: pacedConfig(busy, warm, measured),
-			servers: []server{ours, bare, faye, cometd},
+			servers: []server{ours, oursWithoutAcks, bare, faye, cometd},
 			figures: []figure{
 				{
 					row: fmt.Sprintf("CPU per million deliveries, %d subscribers, 20/s, 100 bytes: s", busy), format: "%.2f",
@@ -81,7 +81,7 @@ func scenarios(waiting, busy int, settled, warm, measured time.Duration) []scena
 		},
 		{
 			name: "saturated", config: saturatedConfig(busy, warm, measured),
-			servers: []server{ours, bareAll, faye, cometd},
+			servers: []server{ours, oursWithoutAcks, bareAll, faye, cometd},
 			figures: []figure{
 				{
 					row: fmt.Sprintf("CPU per million deliveries, saturated (%d subscribers, 64 messages in flight): s", busy), format: "%.2f",

@@ -28,6 +28,9 @@ var (
 	ours = server{column: "comet", subscribers: crowd.ConnectByCount, start: func(tb testing.TB) (*proc.Process, string) {
 		return startComet(tb)
 	}}
+	// oursWithoutAcks has the same subscribers as the other servers.
+	oursWithoutAcks = server{column: "comet, no acknowledgements", start: ours.start}
+
 	bare    = server{column: "bare", start: startBare()}
 	bareAll = server{column: "bare", start: startBare("--coalesce")}
 	faye    = server{column: "Faye 1.4.3", start: func(tb testing.TB) (*proc.Process, string) {

@@ -15,7 +15,7 @@ import (
 )
 
 // columns of the table of docs/reference/performance.md, in its order.
-var columns = []string{ours.column, bare.column, faye.column, cometd.column}
+var columns = []string{ours.column, oursWithoutAcks.column, bare.column, faye.column, cometd.column}
 
 // table collects the reports of all rounds.
 type table struct {
@@ -106,7 +106,7 @@ func TestTable(t *testing.T) {
 		{row: "lost", format: "%.0f", of: func(r *load.Report) float64 { return float64(r.Lost) }, target: ofBare(1.5)},
 		{row: "doubled", format: "%.0f", of: func(r *load.Report) float64 { return float64(r.Doubled) }},
 	}}
-	tab := table{columns: columns, scenarios: []scenario{one}}
+	tab := table{columns: []string{ours.column, bare.column, faye.column, cometd.column}, scenarios: []scenario{one}}
 	for i := range int64(3) {
 		tab.add("x", ours.column, &load.Report{Memory: load.Memory{IdlePerClient: (9 - i*2) << 10}, Lost: 4})
 		tab.add("x", bare.column, &load.Report{Memory: load.Memory{IdlePerClient: 1 << 10}, Lost: 2 - i%2, Clients: 1})
