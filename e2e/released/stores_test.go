@@ -34,7 +34,7 @@ func TestStoreAfterACrash(t *testing.T) {
 	})
 }
 
-// A restored store has layout 2, in which the positions jump between the backup's messages and later ones.
+// In a restored store, the positions jump between the backup's messages and later ones.
 func TestStoreAfterARestore(t *testing.T) {
 	t.Parallel()
 	testStores(t, firstWithRestore, "store-restored", func(t *testing.T, p programs, dir string) []storedMessage {

@@ -10,7 +10,7 @@ import (
 )
 
 // Release is the version that these sources are, or will become. The changelog, the chart and the npm package have the same.
-const Release = "0.11.0"
+const Release = "0.12.0"
 
 // pseudoVersion matches the end of the version that Go gives to a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12}(?:\+dirty)?)$`)

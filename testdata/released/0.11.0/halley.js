@@ -1732,6 +1732,7 @@ class Outbox {
 }
 
 const REFUSAL_PAUSES = [0, 1000, 2000, 4000, 8000, 14_000];
+const KEYS_PATIENCE = 25_000;
 async function askApplication(source) {
     let timer;
     try {
@@ -1774,6 +1775,7 @@ class Credentials {
         this.extSource = ext;
         this.token = undefined;
         this.refusals = 0;
+        this.pendingSince = undefined;
     }
     async fetchForHandshake() {
         this.token = this.token ?? fetchToken(this.tokenSource);
@@ -1782,6 +1784,15 @@ class Credentials {
     }
     forgetToken() {
         this.token = undefined;
+        this.pendingSince = undefined;
+    }
+    takeFailure(reason) {
+        if (reason === 'keys_pending') {
+            this.pendingSince ??= Date.now();
+            if (Date.now() - this.pendingSince > KEYS_PATIENCE) {
+                this.forgetToken();
+            }
+        }
     }
     takeRefusal() {
         this.forgetToken();
@@ -2070,6 +2081,7 @@ class Session {
         const advice = reply.advice ?? {};
         const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || isSessionUnknown(reply));
         if (!this.clientId) {
+            this.credentials.takeFailure(error.reason);
             this.closeLink(error);
         } else if (hasEnded) {
             this.endSession(error);
@@ -2228,6 +2240,12 @@ class Channels {
     addWatcher(name, wish) {
         const {callback, start, wantsList} = wish;
         const topic = this.topics.get(name) ?? {watchers: new Set()};
+        for (const denied of [...topic.watchers].filter(({isDenied}) => isDenied)) {
+            topic.watchers.delete(denied);
+            this.detachReader(name, denied);
+            this.subscriber.positions.subscriptionOf(name).endCursor();
+            topic.asksForList = false;
+        }
         const othersHaveStarts = [...topic.watchers].some((other) => other.start);
         const watcher = {...wish, reader: this.subscriber.attachExactly(name, callback, start, othersHaveStarts)};
         const {list} = topic;
@@ -2264,6 +2282,10 @@ class Channels {
         if (!topic) {
             return;
         }
+        if (error.reason === 'denied_by_not_granting') {
+            this.suspendWatchers(name, topic, error);
+            return;
+        }
         const lacksOnlyList = topic.asksForList && error.reason === 'no_presence';
         const refused = [...topic.watchers].filter(({wantsList}) => wantsList || !lacksOnlyList);
         topic.asksForList = false;
@@ -2277,6 +2299,17 @@ class Channels {
             this.sendUnsubscribe(name);
         }
         for (const watcher of refused) {
+            this.tellError(name, watcher, error);
+        }
+    }
+    suspendWatchers(name, topic, error) {
+        const untold = [...topic.watchers].filter(({isDenied}) => !isDenied);
+        topic.acceptedIn = undefined;
+        topic.list = undefined;
+        for (const watcher of untold) {
+            watcher.isDenied = true;
+        }
+        for (const watcher of untold) {
             this.tellError(name, watcher, error);
         }
     }
@@ -2347,6 +2380,7 @@ class Channels {
             return;
         }
         for (const watcher of topic.watchers) {
+            watcher.isDenied = false;
             const {start, durable, position} = watcher.reader;
             const {state, plain} = this.subscriber.positions.subscriptionOf(name);
             const isSettled = state === 'sent' && !this.subscriber.requests.has(name);
@@ -2402,7 +2436,8 @@ class Channels {
         const watchers = topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})));
         const takeMessage = shareMessage(shown, watchers.length + listeners.length);
         for (const {watcher, topic} of watchers) {
-            const isForWatcher = topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage());
+            const isForWatcher =
+                topic.watchers.has(watcher) && (audience === 'all' ? !watcher.isDenied : watcher.reader.claimMessage());
             if (isForWatcher && !watcher.wantsList) {
                 callSafely(watcher.callback, takeMessage());
             } else if (isForWatcher && topic.list) {
