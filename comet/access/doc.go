@@ -17,8 +17,8 @@
 //	event                                    what the client sees                     reason
 //	no token, and anonymous is not allowed   403::handshake_denied, advice none       missing
 //	an invalid token                         the same, even if anonymous is allowed   any other value
-//	the keys of a URL may be out of date     403:keys_pending:handshake_denied,       keys_pending
-//	                                         advice handshake in 2 to 5 s
+//	the keys of a URL may be out of date,    403:keys_pending:handshake_denied,       keys_pending
+//	or the token's key may return            advice handshake in 2 to 5 s
 //	the token expires (after the leeway)     within 2 s, its connect is answered      -
 //	                                         with 402, advice handshake
 //
@@ -67,21 +67,23 @@
 // A change applies to new operations at once. When the next check confirms it, it ends the subscriptions that the rules now
 // deny, and the sessions whose tokens no key verifies. If a subscription now needs the backend's consent, its session ends.
 //
+// For 15 minutes after a key has left its file or URL, its tokens are refused with keys_pending, because a wrong file can be
+// repaired, and a provider's replicas and caches can disagree. That holds for the last 64 withdrawn keys.
+//
 // Clients repeat a denied subscribe only in a new session. So a session also ends if the rules now give it more for a
 // subscription that they have refused or ended, or that the backend has refused, unless it has subscribed or unsubscribed since.
 // A session remembers 32 denials, and takes them along when it moves. If the rules have denied it more, it ends when any rule changes.
 //
-// Those sessions, and first the sessions of removed keys, end at [comet.Config.DrainRate]. Each is judged again when its turn
-// comes, so a key that has returned ends no more. Until then, a session of a removed key still gets the messages of its
-// subscriptions. It ends at once if it subscribes or publishes.
+// Those sessions end at [comet.Config.DrainRate]. Each is judged again when its turn comes.
 //
 // # Keys from a URL
 //
 // Run fetches them at its start, every 5 minutes, and when no key verifies a token, but always 10 s after the last
 // fetch at the earliest. No handshake waits for that. A token that no key verifies is refused for good only after a
 // fetch that began later than the token first came. While the provider does not answer with a key set, the keys in use
-// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. For 15 minutes, its tokens
-// are refused with keys_pending, because the provider's replicas and caches can disagree. That holds for the last 64 withdrawn keys.
+// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. They too end at the drain
+// rate, but first, and a key that has returned ends no more. Until its turn, such a session still gets the messages of its
+// subscriptions. It ends at once if it subscribes or publishes.
 // Redirects are not followed, and secrets in the set are skipped.
 //
 // # Goroutines and locks

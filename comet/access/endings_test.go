@@ -10,18 +10,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/MicahParks/jwkset"
-	"github.com/golang-jwt/jwt/v5"
-
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/sessionnote"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // guardSlowly returns a comet that ends one session a second.
-func guardSlowly(t *testing.T, change func(*Config)) *guarded {
+func guardSlowly(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarded {
 	t.Helper()
-	return guardComet(t, func(c *comet.Config) { c.DrainRate = 1 }, (*Policy).Install, change)
+	return guardComet(t, func(c *comet.Config) { c.DrainRate = 1 }, (*Policy).Install, change, prepare...)
 }
 
 func liveOf(sessions []*comet.Session) []*comet.Session {
@@ -68,21 +65,43 @@ func TestPacedEndingFollowsRulesThatChangeAgain(t *testing.T) {
 	})
 }
 
-func TestSessionsOfARemovedKeyEndAtTheDrainRate(t *testing.T) {
+func TestSessionsOfAKeyThatLeavesAFileEndAtOnce(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		key := mustEC()
-		kept, removed := jwk(&ecKey.PublicKey, jwkset.JWKMetadataOptions{}), jwk(&key.PublicKey, jwkset.JWKMetadataOptions{})
-		path := file(t, "keys", set(kept, removed))
+		keys, token := keyPair(t, "1")
+		others, _ := keyPair(t, "2")
+		path := file(t, "keys", []byte(keys))
 		g := guardSlowly(t, func(c *Config) { c.JWKSFile = path })
 		var all []*comet.Session
 		for range 12 {
-			all = append(all, g.connected(extWith(sign(t, jwt.SigningMethodES256, key, withClaims(nil), nil))))
+			all = append(all, g.connected(extWith(token)))
 		}
-		reloadTwice(t, path, string(set(kept)))
+		reloadTwice(t, path, others)
+		for _, s := range all {
+			g.expectSession("after two readings", s, sessionnote.KeyRemoved)
+		}
+	})
+}
+
+func TestSessionsOfAProvidersKeyEndAtTheDrainRate(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		keys, token := keyPair(t, "1")
+		others, _ := keyPair(t, "2")
+		provider := new(issuer)
+		provider.body.Store(keys)
+		g := guardSlowly(t, func(c *Config) { c.JWKSFile, c.Audience = "https://login.example/keys", []string{noAudience} },
+			func(p *Policy) { p.provider.transport = provider })
+		synctest.Wait()
+		var all []*comet.Session
+		for range 20 {
+			all = append(all, g.connected(extWith(token)))
+		}
+		provider.body.Store(others)
+		time.Sleep(refreshPeriod + fetchPause)
 		waiting := liveOf(all)
-		if len(waiting) < 10 || len(waiting) == 12 {
-			t.Fatalf("got %d live sessions within a second of the removal, want 10 or 11", len(waiting))
+		if len(waiting) < 18 || len(waiting) == 20 {
+			t.Fatalf("got %d live sessions within a second of the removal, want 18 or 19", len(waiting))
 		}
 
 		for i, message := range [][2]string{{"/news", `"data":1`}, {"/meta/subscribe", `"subscription":"/news"`}} {
@@ -92,8 +111,9 @@ func TestSessionsOfARemovedKeyEndAtTheDrainRate(t *testing.T) {
 			g.expectSession("after "+message[0], waiting[i], sessionnote.KeyRemoved)
 		}
 
-		overwrite(t, path, string(set(kept, removed)))
-		awaitReload()
+		provider.body.Store(keys)
+		g.answers(token, "later") // This causes the next fetch.
+		time.Sleep(fetchPause)
 		spared := liveOf(all)
 		time.Sleep(time.Minute)
 		if got := len(liveOf(all)); got == 0 || got != len(spared) {

@@ -152,11 +152,12 @@ func TestEachWithdrawnKeyHasItsTimeToReturn(t *testing.T) {
 
 func TestWithdrawnKeysAreLimited(t *testing.T) {
 	t.Parallel()
-	var p provider
-	var keys []key
-	for n := range 2 * maxKeys {
-		keys = p.updateWithdrawals(&verifier{keys: []key{{id: fmt.Sprint(n)}}}, new(verifier))
+	var p Policy
+	for n := range 2*maxKeys + 1 {
+		p.useKeys(&verifier{keys: []key{{id: fmt.Sprint(n), algorithms: algorithmsEdDSA}}})
+		p.keyReadings.add(p.verifier.Load())
 	}
+	keys := p.verifier.Load().withdrawn.keys
 	if len(keys) != maxKeys || keys[0].id != fmt.Sprint(maxKeys) {
 		t.Errorf("got %d keys from number %s on, want the last %d", len(keys), keys[0].id, maxKeys)
 	}

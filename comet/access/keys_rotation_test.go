@@ -108,7 +108,7 @@ func TestRotationOfTheDocumentation(t *testing.T) {
 		expect(g, signWith("secret.txt"), "in")
 
 		runStep(4)
-		expect(g, oldTokens, "never")
+		expect(g, oldTokens, "later")
 		expect(g, newTokens, "in")
 
 		info, err := os.Stat(keySet)
@@ -118,6 +118,31 @@ func TestRotationOfTheDocumentation(t *testing.T) {
 		if got := info.Mode().Perm(); got != 0o600 {
 			t.Errorf("the key set has the permissions %o, want 600 like the secret", got)
 		}
+	})
+}
+
+// Most clients give up after a final refusal, so they would not notice that a wrong file has been repaired.
+func TestEachKeyThatLeavesAFileHasItsTimeToReturn(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		firstKeys, first := keyPair(t, "1")
+		secondKeys, second := keyPair(t, "2")
+		thirdKeys, _ := keyPair(t, "3")
+		_, forged := keyPair(t, "1")
+		path := file(t, "keys", []byte(firstKeys))
+		g := guard(t, func(c *Config) { c.JWKSFile = path })
+		for _, keys := range []string{secondKeys, thirdKeys} {
+			overwrite(t, path, keys)
+			time.Sleep(returnTime/2 - time.Minute)
+			g.answers(first, "later")
+		}
+		g.answers(forged, "never")
+		time.Sleep(3 * time.Minute)
+		g.answers(first, "never")
+		g.answers(second, "later")
+		overwrite(t, path, secondKeys)
+		awaitReload()
+		g.answers(second, "in")
 	})
 }
 

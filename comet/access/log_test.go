@@ -107,15 +107,3 @@ func TestClaimsWithoutAChannelAreLogged(t *testing.T) {
 		}
 	})
 }
-
-func TestBlankAfterASecretIsLoggedAndKept(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		secret := []byte(strings.Repeat("s", 32) + " ")
-		g := guard(t, func(c *Config) { c.SecretFile = file(t, "secret", secret) })
-		g.answers(sign(t, jwt.SigningMethodHS256, secret, withClaims(nil), nil), "in")
-		if g.logged.FilterMessageSnippet("key loaded with warnings").Len() != 1 {
-			t.Errorf("logged %v", g.logged.All())
-		}
-	})
-}

@@ -377,7 +377,7 @@ func TestKeysAreReadAgain(t *testing.T) {
 			return why == ""
 		})
 		g.visit(client.LongPolling, nil, "Bearer "+newer).in()
-		g.visit(client.LongPolling, nil, "Bearer "+token(t, nil)).out()
+		g.answers(token(t, nil), "later")
 		if err := before.Subscribe(t.Context(), "/a"); err != nil {
 			t.Errorf("the session from before: %v", err)
 		}
