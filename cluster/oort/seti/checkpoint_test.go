@@ -74,7 +74,7 @@ func TestWaitOfASubscribeForTheOtherCometsIsLimited(t *testing.T) {
 		fault       func(c *simcloud.Cloud, own, other *simcloud.Comet)
 		first, next time.Duration
 	}{
-		"no fault": {func(*simcloud.Cloud, *simcloud.Comet, *simcloud.Comet) {}, prompt, batch},
+		"no fault": {func(*simcloud.Cloud, *simcloud.Comet, *simcloud.Comet) {}, prompt, prompt},
 		"killed":   {func(_ *simcloud.Cloud, _, other *simcloud.Comet) { other.Kill() }, prompt, prompt},
 		"stopped":  {func(_ *simcloud.Cloud, _, other *simcloud.Comet) { other.Stop() }, prompt, prompt},
 		"paused":   {func(_ *simcloud.Cloud, _, other *simcloud.Comet) { other.Freeze() }, timeout, prompt},
@@ -115,6 +115,54 @@ func TestWaitOfASubscribeForTheOtherCometsIsLimited(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSubscribeDoesNotWaitForABatchToFill(t *testing.T) {
+	t.Parallel()
+	const latency = time.Millisecond
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(3)
+		c.Network.SetLatency(latency)
+		time.Sleep(3 * time.Second)
+		for i := range 10 {
+			session, began := localSession(c, k[0].Server), time.Now()
+			must(c, k[0].Seti().Associate(userName(i), session))
+			k[0].Seti().AwaitAnnounced(c.Context(), session)
+			if took, limit := time.Since(began), 2*latency+5*time.Millisecond; took > limit {
+				c.Errorf("user %d has waited %v, want at most %v", i, took, limit)
+			}
+			if k[2].Seti().Comets(userName(i)) == nil {
+				c.Errorf("user %d is unknown at another comet after the wait", i)
+			}
+		}
+	})
+}
+
+// The pieces of a long list keep their pace, because they could overflow the link's queue.
+func TestWaitingSubscribesDoNotHurryAList(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(2)
+		login(c, k[1], "ann")
+		for i := range 1200 { // Their list takes four batches.
+			must(c, k[0].Seti().Associate(fmt.Sprintf("%01000d", i), localSession(c, k[0].Server)))
+		}
+		time.Sleep(3 * time.Second)
+		_, before := c.Network.Traffic(simcloud.BayeuxPort)
+		k[0].Seti().Resubscribe(k[0].Seti().Comets("ann")[0])
+		var subscribes sync.WaitGroup
+		for i := range 20 {
+			session := localSession(c, k[0].Server)
+			must(c, k[0].Seti().Associate(userName(i), session))
+			subscribes.Go(func() { k[0].Seti().AwaitAnnounced(c.Context(), session) })
+			time.Sleep(2 * time.Millisecond)
+		}
+		_, after := c.Network.Traffic(simcloud.BayeuxPort)
+		if got := (after - before) >> 10; got < 300 || got > 500 {
+			c.Errorf("got %d KiB within 40 ms, want one batch of about 400", got)
+		}
+		subscribes.Wait()
+	})
 }
 
 // An answer is lost with the session of the link that was to bring it. No later user may be needed to replace it.

@@ -9,6 +9,8 @@
 //     network. A node confirms a session's subscribe only when Halley's comets have heard of its user. A move waits likewise.
 //     See [Seti.AwaitAnnounced] for the limits of that wait. Before it, a message from a comet that knows the user from
 //     elsewhere may miss the session. A message for a user that nobody knows goes to all comets.
+//   - A subscribe waits for a round trip, and for at most 0.5 ms more for each comet of the cloud. It waits for the full 50 ms
+//     only while this comet is sending a long list.
 //   - A comet's users are forgotten when it leaves the cloud: at its goodbye or restart, or when its session here
 //     expires. After any cut or restart, all comets come to know the same users again.
 //   - CometD's lists have no versions, and its servers resend only with the ack extension. Without that, a user who comes

@@ -22,7 +22,7 @@ const (
 // peer is one run of another comet. Seti.mu guards what follows lastMessage.
 type peer struct {
 	id, url, channel string
-	unsent           []bayeux.RawJSON // the rest of a list, and the changes since; only announceToPeers uses it
+	unsent           []bayeux.RawJSON // the rest of a list, and the changes since; only the announcer uses it
 	lastMessage      atomic.Int64     // when it was last sent a message to a user, in Unix milliseconds
 
 	observes bool // it has a Seti
