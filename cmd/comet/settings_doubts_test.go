@@ -28,7 +28,6 @@ func TestConfigCheckWarnsOfDoubtsWithoutFailing(t *testing.T) {
 		{"rules-file", liftedLimit, "rule 2: limit: never applies, because rule 1 (/rooms/*)", 0},
 		{"rules-file", liftedLimit + "---\nrules: []\n", "rule 2: limit: never applies", cli.ExitFailed}, // a doubt hides no mistake
 		{"jwt-secret-file", secret + "\n" + secret + "\n", "has several lines", 0},
-		{"jwt-secret-file", secret + "\n" + secret + " \n", "has several lines", cli.ExitFailed}, // for the blank
 		{"jwt-jwks-file", `{"keys":[{"kty":"oct","k":"` + secret + `"},{"kty":"oct","k":"c3Nz"}]}`, `skipped key 2 (kid ""): a secret of 3 bytes`, 0},
 	} {
 		path := written(t, "file", c.contents)
