@@ -146,8 +146,34 @@ func TestBothFormsOfTheCookieMoveTogether(t *testing.T) {
 		expectForms(t, b.post(handshakeBody, https, bothCookies).header, "BAYEUX_BROWSER", plainForm, crossSiteForm)
 		expectForms(t, b.post(handshakeBody, https, cookie, foreign).header, "BAYEUX_BROWSER", plainForm, crossSiteForm)
 		expectForms(t, b.post(handshakeBody, https, cookie, foreign, "Sec-Fetch-Site: same-site").header, "BAYEUX_BROWSER", plainForm)
-		expectForms(t, b.post(handshakeBody, https, cookie, "Origin: https://"+b.addr).header, "BAYEUX_BROWSER", plainForm)
-		expectForms(t, b.post(handshakeBody, https, foreign).header, "BAYEUX_BROWSER", plainForm)
 		expectForms(t, b.post(handshakeBody, "X-Forwarded-Proto: http", bothCookies).header, "BAYEUX_BROWSER", plainForm)
+	})
+}
+
+// Chromium sends no Sec-Fetch-* with an upgrade, and the Origin of another site's iframe may be the balancer's own.
+func TestUpgradeThatMayBeAThirdPartysGetsBothForms(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Place = PlaceIP // Otherwise a WebSocket needs no cookie.
+		left, next := newFakeComet(t, "left", echoSocket), newFakeComet(t, "next", echoSocket)
+		b := startWithComets(t, cfg, left, next)
+		cookie, ownOrigin := strings.TrimPrefix(b.cookieOf(left), "Cookie: "), "https://"+b.addr
+		b.drain(left)
+		upgrade := func(header http.Header) http.Header {
+			t.Helper()
+			header.Set("X-Forwarded-Proto", "https")
+			conn, response, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", header)
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.Close()
+			return response.Header
+		}
+		expectForms(t, upgrade(http.Header{"Origin": {"https://other.test"}}), "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, upgrade(http.Header{"Origin": {ownOrigin}, "Cookie": {cookie}}), "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, upgrade(http.Header{"Origin": {ownOrigin}}), "BAYEUX_BROWSER", plainForm, crossSiteForm)
+		expectForms(t, upgrade(http.Header{"Origin": {ownOrigin}, "Sec-Fetch-Site": {"same-origin"}}), "BAYEUX_BROWSER", plainForm)
+		expectForms(t, upgrade(http.Header{"Cookie": {cookie}}), "BAYEUX_BROWSER", plainForm)
 	})
 }

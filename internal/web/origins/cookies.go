@@ -46,11 +46,10 @@ func IsThirdParty(h *fasthttp.RequestHeader) bool {
 	return isFromForeignPage || len(h.Peek("Sec-Fetch-Storage-Access")) > 0
 }
 
-// MayBeThirdParty reports whether a request that does not name its site comes from another host's page. Chromium's WebSocket
-// upgrades are like that.
+// MayBeThirdParty reports whether a page's request does not name its site. Chromium's WebSocket upgrades are like that. Even
+// an Origin of the same host proves nothing, because the page may be in another site's iframe.
 func MayBeThirdParty(h *fasthttp.RequestHeader) bool {
-	origin := h.Peek(fasthttp.HeaderOrigin)
-	return len(origin) > 0 && len(h.Peek("Sec-Fetch-Site")) == 0 && !Policy{}.Allows(string(origin), string(h.Host()))
+	return len(h.Peek(fasthttp.HeaderOrigin)) > 0 && len(h.Peek("Sec-Fetch-Site")) == 0
 }
 
 // AllowsCrossSiteCookie reports whether the response may set c in the form of [CrossSiteCookie]. An operator's own SameSite
