@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"bytes"
-	"iter"
 	"net/http"
 	"slices"
 
@@ -21,8 +20,8 @@ type Edits struct {
 }
 
 // Edit returns the answer in data, which may be only its head, with the edits and without hop-by-hop headers. An unusual head is
-// normalized first. A 101 is not, and keeps its hop-by-hop headers. The result lies in room, which Edit may enlarge. Only for a plain or
-// long answer that needs no change is it data itself.
+// normalized first. A 101 keeps its hop-by-hop headers, and a 426 keeps Upgrade. The result lies in room, which Edit may enlarge. Only for
+// a plain or long answer that needs no change is it data itself.
 func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 	const (
 		hstsName    = "Strict-Transport-Security"
@@ -34,13 +33,15 @@ func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 	switch isUsual := a.Plain || a.Long; {
 	case isUsual && !a.HasHopByHop && !hasEdits:
 		return data
-	case !isUsual && !isSwitch:
+	case a.isOddlyWritten, !isUsual && !isSwitch:
 		head = a.normalize(head)
 	}
 	out := slices.Grow((*room)[:0], len(data)+usualGrowth)
-	for line := range logicalLines(bytes.TrimSuffix(head[:len(head)-1], []byte{'\r'})) { // The empty line may end in either way.
+	for line := range bytes.Lines(head[:len(head)-len(lineEnd)]) {
 		name, value, _ := bytes.Cut(line, []byte{':'})
-		switch name = bytes.TrimRight(name, " "); {
+		switch {
+		case a.Status == http.StatusUpgradeRequired && equalFold(name, "Upgrade"):
+			out = append(out, "Connection: Upgrade\r\n"...) // Whoever sends Upgrade must name it there (RFC 9110, 7.8).
 		case !isSwitch && framing.IsHopByHop(name), equalFold(name, e.IDName):
 			continue
 		case e.DropsCookie != nil && equalFold(name, "Set-Cookie"):
@@ -68,23 +69,6 @@ func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 	return *room
 }
 
-// logicalLines is like [bytes.Lines], but yields all lines of a folded header together. Only a 101 still has such headers.
-func logicalLines(head []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		begin, end := 0, 0
-		for line := range bytes.Lines(head) {
-			end += len(line)
-			if isContinued := end < len(head) && isBlank(head[end]); isContinued {
-				continue
-			}
-			if !yield(head[begin:end]) {
-				return
-			}
-			begin = end
-		}
-	}
-}
-
 // normalize returns the head with one line for each header and one way of framing, and without the headers that Connection names.
 func (a *Answer) normalize(head []byte) []byte {
 	l := headParser{rest: head}
@@ -92,7 +76,7 @@ func (a *Answer) normalize(head []byte) []byte {
 	dst := append(make([]byte, 0, len(head)), "HTTP/1.1 "...)
 	dst = append(append(dst, status...), "\r\n"...)
 	var named, codings [][]byte
-	if a.nominates {
+	if a.nominates && a.Status != http.StatusSwitchingProtocols {
 		named = headersNamedInConnection(l)
 	}
 	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
@@ -121,7 +105,8 @@ func appendHeader(dst, name, value []byte) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// headersNamedInConnection returns the headers that Connection names, except Content-Length and Transfer-Encoding.
+// headersNamedInConnection returns the headers that Connection names, except Content-Length, Transfer-Encoding and Upgrade,
+// which have rules of their own.
 func headersNamedInConnection(l headParser) (named [][]byte) {
 	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
 		if !equalFold(name, "Connection") {
@@ -129,7 +114,7 @@ func headersNamedInConnection(l headParser) (named [][]byte) {
 		}
 		for option := range bytes.SplitSeq(value, []byte{','}) {
 			option = trimSpace(option)
-			if !equalFold(option, "Content-Length") && !equalFold(option, "Transfer-Encoding") {
+			if !equalFold(option, "Content-Length") && !equalFold(option, "Transfer-Encoding") && !equalFold(option, "Upgrade") {
 				named = append(named, option)
 			}
 		}

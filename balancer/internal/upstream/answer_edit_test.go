@@ -26,7 +26,7 @@ var editedAnswers = map[string]string{
 	noContent + "set-cookie:  sid =2\r\nSet-Cookie: sid2=sid\r\n\r\n":          noContent + "Set-Cookie: sid2=sid\r\n" + allAdded,
 	noContent + "strict-transport-security: a\r\n\r\n":                         noContent + "strict-transport-security: a\r\n" + idAndCookie + "Connection: close\r\n\r\n",
 	"HTTP/1.0 204 No\nSet-Cookie :\n sid=2\nX-Id: 2\n 3\nA: b\n c\n\n":         noContent + "A: b c\r\n" + allAdded,
-	"HTTP/1.1 101 Go\nUpgrade: websocket\nSet-Cookie: sid=2\nX-Id: 2\nA:b\n\n": "HTTP/1.1 101 Go\nUpgrade: websocket\nA:b\n" + allAdded,
+	"HTTP/1.1 101 Go\nUpgrade: websocket\nSet-Cookie: sid=2\nX-Id: 2\nA:b\n\n": "HTTP/1.1 101 Go\r\nUpgrade: websocket\r\nA: b\r\n" + allAdded,
 }
 
 func TestEditsOfPlainAndUnusualHeads(t *testing.T) {
@@ -85,19 +85,20 @@ func TestEditCopiesOnlyWhatChangesAndReusesItsRoom(t *testing.T) {
 }
 
 // A line that was left over would continue the header before it, and the client would refuse the WebSocket.
-func TestHeadersOfA101AreRemovedWithAllTheirLines(t *testing.T) {
+func TestHeadersOfA101AreUnfoldedOrRemovedWithAllTheirLines(t *testing.T) {
 	t.Parallel()
-	const begin, kept = "HTTP/1.1 101 Go\r\nSec-WebSocket-Accept: a\r\n", "A : b\r\n c\r\n"
+	const begin = "HTTP/1.1 101 Go\r\nConnection: Upgrade, A\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: a\r\n"
+	const folded, unfolded = "A : b\r\n c\r\n", "A: b c\r\n"
 	for _, removed := range []string{
 		"X-Id:\r\n 2\r\n", "X-Id: 2\n\t3\n 4\n", "X-Id : 2\r\n",
 		"Set-Cookie: sid=2;\r\n Path=/\r\n", "Set-Cookie:\r\n sid=2\r\n", "Set-Cookie : sid=2\r\n",
 	} {
-		answer := []byte(begin + removed + kept + removed + "\r\n")
+		answer := []byte(begin + removed + folded + removed + "\r\n")
 		a, err := ReadAnswer(answer)
 		if err != nil {
 			t.Fatalf("%q: %v", answer, err)
 		}
-		if got, want := string(a.Edit(answer, allEdits, new([]byte))), begin+kept+allAdded; got != want {
+		if got, want := string(a.Edit(answer, allEdits, new([]byte))), begin+unfolded+allAdded; got != want {
 			t.Errorf("%q: got %q, want %q", answer, got, want)
 		}
 	}
@@ -120,7 +121,11 @@ func FuzzEdit(f *testing.F) {
 		}
 		head := out[:got.Head]
 		keepsCookie := strings.Contains(string(head), "\nSet-Cookie: sid=")
-		if keepsCookie || Header(head, "X-Id") != "1" || Header(head, "Connection") != "close" {
+		connection := Header(head, "Connection")
+		if a.Status == http.StatusUpgradeRequired {
+			connection = strings.ReplaceAll(connection, "Upgrade, ", "")
+		}
+		if keepsCookie || Header(head, "X-Id") != "1" || connection != "close" {
 			t.Errorf("%q is passed on as %q", data, out)
 		}
 	})
