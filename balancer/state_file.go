@@ -23,7 +23,7 @@ import (
 // The state file carries drains and learnt sessions across a restart. It has a line with a stateHeader, and then the
 // backlog of a handover. Undrains are saved too, and all orders keep their stamps, so the later order wins when the
 // balancer meets its peers again. Sessions are in the file only from a stop until the next start, so a crash brings
-// back no outdated ones. A failure to read or write the file is only logged, because the balancer must serve.
+// back no outdated ones. If the file cannot be read or written, the balancer logs that and serves anyway.
 // The header has a version. During a handover, only the process that serves writes the file.
 
 const (
@@ -85,22 +85,22 @@ func (b *Balancer) readStateFile(path string) error {
 }
 
 // KeepDrains writes the drains to a state file at once, and at each change until ctx ends. Meanwhile, [Balancer.Drain]
-// and [Balancer.Undrain] return only after that write.
+// and [Balancer.Undrain] return only after that write, and with [ErrNotSaved] if it fails.
 func (b *Balancer) KeepDrains(ctx context.Context, path string) {
 	b.stateFile.setPath(path)
 	defer b.stateFile.setPath("")
-	for b.saveChangedDrains(); sleep.For(ctx, saveInterval); {
-		b.saveChangedDrains()
+	for isRunning := true; isRunning; isRunning = sleep.For(ctx, saveInterval) {
+		_ = b.saveChangedDrains() // A failure is logged, and the next turn tries again.
 	}
 }
 
-func (b *Balancer) saveChangedDrains() {
+func (b *Balancer) saveChangedDrains() error {
 	f := &b.stateFile
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	orders := b.fleet.Orders()
 	if isCurrent := f.saved != nil && maps.Equal(f.saved, orders.Comets); isCurrent || f.path == "" {
-		return
+		return nil
 	}
 	err := writeStateFile(f.path, nil, orders)
 	if err == nil {
@@ -109,6 +109,7 @@ func (b *Balancer) saveChangedDrains() {
 		b.logUnsavedState(f.path, err)
 	}
 	f.isFailing = err != nil
+	return err
 }
 
 // SaveState writes the drains and the learnt sessions to a state file. Call it when the balancer has stopped serving,

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -70,6 +71,26 @@ func TestDrainIsSavedBeforeItIsConfirmed(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustHaveOrder(t, "after an undrain and a crash", restartedFrom(t, path), drainorders.Undrain)
+	})
+}
+
+func TestOrderThatCannotBeSavedAppliesButFails(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "missing", "state")
+		b := runBalancer(t, quickConfig(), gossipOf(newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)))
+		keepDrains(t, b.Balancer, path)
+		if err := b.Drain("a", false); !errors.Is(err, ErrNotSaved) {
+			t.Errorf("drain: got the error %v, want %v", err, ErrNotSaved)
+		}
+		mustHaveOrder(t, "after the drain", b.Balancer, drainorders.Move)
+		if err := b.Undrain("a"); !errors.Is(err, ErrNotSaved) {
+			t.Errorf("undrain: got the error %v, want %v", err, ErrNotSaved)
+		}
+		mustHaveOrder(t, "after the undrain", b.Balancer, drainorders.Undrain)
+		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), b.Drain("a", false)); err != nil {
+			t.Errorf("after the repair: got the error %v, want none", err)
+		}
 	})
 }
 

@@ -143,6 +143,8 @@ func drainActions(b *balancer.Balancer, containers *containerNames) map[string]a
 		switch {
 		case errors.Is(err, balancer.ErrNoSuchComet):
 			return nil, &admin.Failure{Status: http.StatusNotFound, Err: err}
+		case errors.Is(err, balancer.ErrNotSaved):
+			return nil, &admin.Failure{Status: http.StatusInternalServerError, Err: err}
 		case err != nil:
 			return nil, &admin.Failure{Status: http.StatusConflict, Err: err}
 		}

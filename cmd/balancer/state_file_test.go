@@ -52,6 +52,18 @@ func TestDrainOutlastsARestart(t *testing.T) {
 	})
 }
 
+func TestDrainFailsIfItCannotBeSaved(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		_, admin := startWithState(t, filepath.Join(t.TempDir(), "missing"), "--comets", fakeComet(t)+" name=a")
+		await(t, "the balancer is ready", func() bool { return status(t, "http://"+admin+"/readyz") == 200 })
+		status, _, said := runProgram(t, nil, "drain", "a", "--force", "--admin", admin)
+		if status != 1 || !strings.Contains(said, "a restart may undo it") {
+			t.Errorf("got the status %d and %q, want 1 and a warning of a restart", status, said)
+		}
+	})
+}
+
 // The two processes have a directory each, so that the test can tell which of them has written.
 func TestOnlyTheServingBalancerWritesTheStateFile(t *testing.T) {
 	t.Parallel()
