@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -40,6 +41,23 @@ func TestDrainsOfAbsentServersAreListedAndUndrained(t *testing.T) {
 			if got := b.AbsentDrains(); err != nil || !slices.Equal(got, step.want) {
 				t.Fatalf("after undrain %s: got %q and the error %v, want %q", step.undrain, got, err, step.want)
 			}
+		}
+	})
+}
+
+func TestDrainOfAPredecessorDoesNotAllowDrainingTheLastServer(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
+		cfg := DefaultConfig()
+		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=new"}
+		b, _ := v.run(cfg, nil)
+		orders := map[string]drainorders.Order{b.Comets()[0].Name: {Kind: drainorders.Move, At: 1, Label: "retired"}}
+		if err := b.fleet.MergeOrders(drainorders.Copy{Clock: 1, Comets: orders}); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Drain("new", false); !errors.Is(err, ErrLastComet) {
+			t.Errorf("got the error %v, want %v", err, ErrLastComet)
 		}
 	})
 }

@@ -87,7 +87,7 @@ const maxAbsentDrains = 10
 
 func printAbsentDrains(w io.Writer, names []string) {
 	for _, name := range names[:min(len(names), maxAbsentDrains)] {
-		fmt.Fprintf(w, "Absent server %q is still drained; its successor gets no sessions until you undrain it.\n", name)
+		fmt.Fprintf(w, "Absent server %q is still drained; a successor may get no sessions until you undrain it.\n", name)
 	}
 	if more := len(names) - maxAbsentDrains; more > 0 {
 		fmt.Fprintf(w, "GET /absent-drains at the admin address lists these and %d more.\n", more)

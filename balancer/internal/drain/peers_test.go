@@ -46,6 +46,19 @@ func TestPeersOrderBeginsADrainWhoseProgressIsReported(t *testing.T) {
 	})
 }
 
+func TestPeerThatDropsLabelsIsCurrent(t *testing.T) {
+	run(t, withPeer, func(t *testing.T, f *fixture) {
+		at := f.fleet.Now()
+		for _, label := range []string{"java-1", ""} {
+			orders := map[string]drainorders.Order{"a": {Kind: drainorders.Move, At: at, Label: label}}
+			f.hear(peerReport{Ready: true, Orders: drainorders.Copy{Comets: orders}})
+			if !f.Peers()[0].IsCurrent {
+				t.Errorf("the peer is behind, but has confirmed the drain with the label %q", label)
+			}
+		}
+	})
+}
+
 func TestRebalancingWaitsForThatOfAPeer(t *testing.T) {
 	run(t, withPeer, func(t *testing.T, f *fixture) {
 		tunnels := f.openTunnels(2)

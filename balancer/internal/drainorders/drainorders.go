@@ -13,6 +13,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -49,13 +50,24 @@ type Order struct {
 	At   Stamp `json:"at"`
 	// Former is the name under which the comet was drained first, if that is another.
 	Former string `json:"former,omitempty"`
+	// Label is what the server list called the comet when it was drained, if anything.
+	Label string `json:"label,omitempty"`
 }
 
 // Drains reports whether the comet is out of use.
 func (o Order) Drains() bool { return o.Kind != Undrain }
 
+// IsFor reports whether the order is about the comet with this label. A listed comet's order is kept under its URL, which
+// may pass to another server. Only two labels that differ show that.
+func (o Order) IsFor(label string) bool {
+	return o.Label == "" || label == "" || strings.EqualFold(o.Label, label)
+}
+
+// IsSame reports whether two orders stem from one command. A balancer of 0.11.0 repeats an order without its label.
+func (o Order) IsSame(other Order) bool { return o.At == other.At && o.Kind == other.Kind }
+
 func (o Order) compare(other Order) int {
-	return cmp.Or(cmp.Compare(o.At, other.At), cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Former, other.Former))
+	return cmp.Or(cmp.Compare(o.At, other.At), cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Former, other.Former), cmp.Compare(o.Label, other.Label))
 }
 
 // Copy is what one book tells another.
@@ -89,8 +101,8 @@ func (b *Book) Now() Stamp {
 func (b *Book) Find(name string) Order { return b.comets[name] }
 
 // Give enters a new order. An undrain also ends the drain that the comet has inherited, under its former name.
-func (b *Book) Give(name string, kind Kind) {
-	order := Order{Kind: kind, At: b.Now()}
+func (b *Book) Give(name, label string, kind Kind) {
+	order := Order{Kind: kind, At: b.Now(), Label: label}
 	former := b.comets[name].Former
 	if order.Drains() {
 		order.Former = former
@@ -101,13 +113,13 @@ func (b *Book) Give(name string, kind Kind) {
 	b.forgetOldest()
 }
 
-// Inherit gives a comet the order that it got under another name, if that is the later one.
-func (b *Book) Inherit(name, from string) {
+// Inherit gives a comet the order that it got under another name, if that is for its label and is the later one.
+func (b *Book) Inherit(name, label, from string) {
 	order := b.comets[from]
 	if order.Drains() && name != from {
 		order.Former = from
 	}
-	if b.storeIfNewer(name, order) {
+	if order.IsFor(label) && b.storeIfNewer(name, order) {
 		b.forgetOldest()
 	}
 }
@@ -123,7 +135,7 @@ func (b *Book) Merge(c Copy) error {
 		return errInvalid
 	}
 	for name, o := range c.Comets {
-		if max(len(name), len(o.Former)) > maxName || o.At <= 0 || o.At > c.Clock {
+		if max(len(name), len(o.Former), len(o.Label)) > maxName || o.At <= 0 || o.At > c.Clock {
 			return errInvalid
 		}
 	}

@@ -23,9 +23,9 @@ func TestLatestWinsWhateverTheClocks(t *testing.T) {
 			a, b := NewBook(time.Now().Add(skew)), NewBook(time.Now())
 			exchange(t, a, b)
 			time.Sleep(time.Minute)
-			a.Give("x", Move)
+			a.Give("x", "", Move)
 			time.Sleep(time.Millisecond)
-			b.Give("x", Undrain) // without having heard of the drain
+			b.Give("x", "", Undrain) // without having heard of the drain
 			exchange(t, a, b)
 			if a.Find("x").Drains() {
 				t.Errorf("with a skew of %v, the earlier order has won", skew)
@@ -37,9 +37,9 @@ func TestLatestWinsWhateverTheClocks(t *testing.T) {
 func TestDrainsAndUndrainsAreLimitedSeparately(t *testing.T) {
 	for first, rest := range map[Kind]Kind{Move: Undrain, Undrain: Keep} {
 		b := NewBook(time.Now())
-		b.Give("first", first)
+		b.Give("first", "", first)
 		for i := range Limit + 1 {
-			b.Give(strconv.Itoa(i), rest)
+			b.Give(strconv.Itoa(i), "", rest)
 		}
 		if len(b.comets) != Limit+1 || b.Find("first").At == 0 || b.Find("0").At != 0 {
 			t.Errorf("%d orders, the oldest being %v and %v", len(b.comets), b.Find("first"), b.Find("0"))
@@ -58,9 +58,23 @@ func FuzzMerge(f *testing.F) {
 		if json.Unmarshal([]byte(text), &c) != nil || b.Merge(c) != nil {
 			return
 		}
-		b.Give("x", Undrain)
+		b.Give("x", "", Undrain)
 		if b.Merge(c) != nil || b.Find("x").Drains() {
 			t.Errorf("the drain is back: %v", b.Find("x"))
 		}
 	})
+}
+
+func TestOrderThatReturnsWithoutItsLabelKeepsIt(t *testing.T) {
+	b, other := NewBook(time.Now()), NewBook(time.Now())
+	b.Give("x", "a", Move)
+	stripped := b.Copy()
+	stripped.Comets["x"] = Order{Kind: Move, At: b.Find("x").At}
+	if err := other.Merge(stripped); err != nil {
+		t.Fatal(err)
+	}
+	exchange(t, b, other)
+	if got := other.Find("x").Label; got != "a" {
+		t.Errorf("got the label %q, want a", got)
+	}
 }

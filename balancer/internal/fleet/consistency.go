@@ -65,7 +65,7 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 			wrong(c, "is to be left twice for %s", why)
 		}
 	}
-	if drained := f.orders.Find(c.Name).Drains(); drained != slices.Contains(c.drains, lifecycle.CauseAdmin) {
+	if drained := f.orderFor(c).Drains(); drained != slices.Contains(c.drains, lifecycle.CauseAdmin) {
 		wrong(c, "is drained by the admin: %v, but is to be left for %q", drained, c.drains)
 	}
 	if c.unlisted.since.IsZero() == slices.Contains(c.drains, lifecycle.CauseUnlisted) {

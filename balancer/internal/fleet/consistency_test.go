@@ -53,8 +53,8 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.drains = nil }
 			}},
 			{"drained by the admin: true", func() func() {
-				f.orders.Give("a", drainorders.Move)
-				return func() { f.orders.Give("a", drainorders.Undrain) }
+				f.orders.Give("a", "", drainorders.Move)
+				return func() { f.orders.Give("a", "", drainorders.Undrain) }
 			}},
 			{"off the list since", func() func() {
 				a.unlisted.since = time.Now()

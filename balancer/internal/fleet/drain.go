@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,13 +23,25 @@ const (
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
 func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
+// IsDrainedByAdmin reports whether an order to drain applies to the comet.
+func (c *Comet) IsDrainedByAdmin() bool { return c.isDrainedByAdmin.Load() }
+
 // updateKeepsClients is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeepsClients(c *Comet) {
+	c.isDrainedByAdmin.Store(slices.Contains(c.drains, lifecycle.CauseAdmin))
 	c.isLeaving.Store(slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool { return why != lifecycle.CauseAdmin }))
 	isShuttingDown := slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool {
 		return why != lifecycle.CauseAdmin && why != lifecycle.CauseUnlisted
 	})
-	c.keepsClients.Store(len(c.drains) > 0 && !isShuttingDown && f.orders.Find(c.Name).Kind == KeepClients)
+	c.keepsClients.Store(len(c.drains) > 0 && !isShuttingDown && f.orderFor(c).Kind == KeepClients)
+}
+
+// orderFor returns the order that applies to c. One about another server that had c's URL does not. The caller holds mu.
+func (f *Fleet) orderFor(c *Comet) drainorders.Order {
+	if order := f.orders.Find(c.Name); order.IsFor(c.label) {
+		return order
+	}
+	return drainorders.Order{}
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode
@@ -37,12 +50,12 @@ func (f *Fleet) Drain(name string, mode DrainMode) error {
 	known := false
 	f.update(func() {
 		for _, c := range f.comets {
-			known = known || c.Name == name
+			if c.Name == name {
+				known = true
+				f.orders.Give(name, c.label, mode)
+			}
 		}
-		if known {
-			f.orders.Give(name, mode)
-			f.applyOrders()
-		}
+		f.applyOrders()
 	})
 	if !known {
 		return fmt.Errorf("drain: no comet is called %q", name)
@@ -64,7 +77,7 @@ func (f *Fleet) Undrain(name string) error {
 			known = true
 			wouldMoveClients = wouldMoveClients || (c.KeepsClients() && slices.Contains(c.drains, lifecycle.CauseUnlisted))
 			if !wouldMoveClients && f.orders.Find(c.Origin).Drains() {
-				f.orders.Give(c.Origin, drainorders.Undrain)
+				f.orders.Give(c.Origin, "", drainorders.Undrain)
 			}
 			for _, why := range c.drains {
 				if why != lifecycle.CauseAdmin {
@@ -73,7 +86,7 @@ func (f *Fleet) Undrain(name string) error {
 			}
 		}
 		if known && !wouldMoveClients {
-			f.orders.Give(name, drainorders.Undrain)
+			f.orders.Give(name, "", drainorders.Undrain)
 			f.applyOrders()
 		}
 	})
@@ -132,10 +145,10 @@ func (f *Fleet) Now() drainorders.Stamp {
 // balancer that knew it only from the list. The caller holds mu.
 func (f *Fleet) applyOrders() {
 	for _, c := range f.comets {
-		f.orders.Inherit(c.Name, c.Origin)
+		f.orders.Inherit(c.Name, cmp.Or(c.listedAs, c.Name), c.Origin)
 	}
 	for _, c := range f.comets {
-		f.setDraining(c, lifecycle.CauseAdmin, f.orders.Find(c.Name).Drains())
+		f.setDraining(c, lifecycle.CauseAdmin, f.orderFor(c).Drains())
 		f.updateKeepsClients(c)
 	}
 }

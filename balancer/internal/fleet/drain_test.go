@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/cluster"
@@ -174,6 +175,59 @@ func TestUndrainEndsTheInheritedDrain(t *testing.T) {
 		g.setView(at("next", "a", 2, cluster.Up))
 		b.want("a:80", lifecycle.Healthy)
 	})
+}
+
+func TestDrainDoesNotPassToAnotherNameAtTheURL(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		b := newBench(t, nil, "http://a name=one", "http://b")
+		b.run()
+		if err := b.fleet.Drain("http://a:80", KeepClients); err != nil {
+			t.Fatal(err)
+		}
+		for _, step := range []struct {
+			entry string
+			want  lifecycle.State
+		}{
+			{"http://a name=two", lifecycle.Healthy},
+			{"http://a name=ONE", lifecycle.Draining},
+			{"http://a", lifecycle.Draining}, // Nothing says that this is another server.
+		} {
+			b.setList(step.entry, "http://b")
+			b.want("a:80", step.want)
+
+			restarted := newBench(t, nil, step.entry, "http://b")
+			if err := restarted.fleet.MergeOrders(b.fleet.Orders()); err != nil {
+				t.Fatal(err)
+			}
+			restarted.run()
+			restarted.want("a:80", step.want)
+			wantsDrain := step.want == lifecycle.Draining
+			if got := restarted.comet("a:80").IsDrainedByAdmin(); got != wantsDrain || (len(restarted.drains) > 0) != wantsDrain {
+				t.Errorf("%s: drained: %v, with the events %v, want %v", step.entry, got, restarted.drains, wantsDrain)
+			}
+		}
+	})
+}
+
+// The comet calls itself comet-a, so only the list can say that it is the drained server.
+func TestCometInheritsOnlyTheDrainOfItsNameInTheList(t *testing.T) {
+	for entry, want := range map[string]lifecycle.State{"http://a name=one": lifecycle.Draining, "http://a name=two": lifecycle.Healthy} {
+		t.Run(entry, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				g := newGossip()
+				b := newBench(t, g, entry, "http://b")
+				saved := map[string]drainorders.Order{"http://a:80": {Kind: MoveClients, At: 1, Label: "one"}}
+				if err := b.fleet.MergeOrders(drainorders.Copy{Clock: 1, Comets: saved}); err != nil {
+					t.Fatal(err)
+				}
+				b.run()
+				g.setView(at("comet-a", "a", 1, cluster.Up))
+				close(g.synced)
+				synctest.Wait()
+				b.want("a:80", want)
+			})
+		})
+	}
 }
 
 // New sessions go to suspect comets if none is healthy, and to full ones as the last resort.
