@@ -1,11 +1,14 @@
 package upstream
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/strictdns"
@@ -15,22 +18,19 @@ import (
 // stands for: requests, health checks and the event loops all use it, and all correct it.
 type address struct {
 	// Fixed after construction. The name is empty if there is nothing to look up.
-	name string
-	port uint16
+	name       string
+	port       uint16
+	endLookups context.CancelFunc
 
 	// Safe for any goroutine.
 	Resolved   atomic.Pointer[ResolvedAddr] // nil until a connection has succeeded; changed under mu
+	wasSlow    atomic.Bool                  // the previous lookup took longer than lookupPatience
 	failureLog loglimit.Limiter
 	dns        strictdns.Resolver
 
 	pools int // how many open pools use it; guarded by Connector.mu
 
-	mu sync.Mutex
-	// Guarded by mu.
-	known   []netip.AddrPort // the result of the last successful lookup, without the addresses that have refused since
-	refused []netip.AddrPort // the rest of that result
-	running *lookup          // nil between lookups
-	wasSlow bool             // the previous lookup took longer than lookupPatience
+	mu sync.Mutex // keeps Resolved in step with the name's addresses
 }
 
 // ResolvedAddr is the IP address at which a comet last accepted a connection.
@@ -44,13 +44,20 @@ type ResolvedAddr struct {
 // it. Usually the next health check renews or replaces the address long before.
 const resolveTTL = 30 * time.Second
 
-func newAddress(hostPort string) *address {
+// lookupPatience is how long dials wait for a lookup if they could do without it.
+const lookupPatience = 100 * time.Millisecond
+
+func (c *Connector) newAddress(hostPort string) *address {
 	a := &address{failureLog: loglimit.Limiter{Every: time.Minute}}
 	if literal, err := netip.ParseAddrPort(hostPort); err == nil {
 		a.Resolved.Store(&ResolvedAddr{Addr: literal})
 		return a
 	}
-	a.name, a.port = splitHostName(hostPort)
+	a.name, a.port = strictdns.SplitName(hostPort)
+	a.dns.KeepIfUnknown = true // A working server must not lose its sessions to an error in DNS.
+	a.dns.Life, a.endLookups = context.WithCancel(context.Background())
+	a.dns.AfterLookup = func(took time.Duration, err error) { a.noteLookup(c.Log, took, err) }
+	a.dns.TestLookup = c.lookupIPAddr
 	return a
 }
 
@@ -65,23 +72,35 @@ func (a *address) AddrPort() (addr netip.AddrPort, ok bool) {
 	return last.Addr, last.Until.IsZero() || time.Now().Before(last.Until)
 }
 
-// lastKnown returns the addresses to dial without a new lookup, beginning with the one that last accepted a connection.
-func (a *address) lastKnown() []netip.AddrPort {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	all := slices.Clone(a.known)
-	last, _ := a.AddrPort()
-	if i := slices.Index(all, last); i > 0 {
-		all[0], all[i] = all[i], all[0]
+// resolve returns the addresses to dial. If the last ones stand in, the first is the one that last accepted a connection.
+func (a *address) resolve(ctx context.Context, patience time.Duration) ([]netip.Addr, error) {
+	if a.wasSlow.Load() {
+		patience = 0
 	}
-	return all
+	last, _ := a.AddrPort()
+	return a.dns.Resolve(ctx, a.name, patience, last.Addr())
+}
+
+func (a *address) noteLookup(log *zap.Logger, took time.Duration, err error) {
+	a.wasSlow.Store(took > lookupPatience)
+	a.expireIfLeft()
+	if err == nil || log == nil {
+		return
+	}
+	text := "DNS lookup failed; no address of the server is known"
+	fields := []zap.Field{zap.String("name", a.name), zap.Error(err)}
+	if known := a.dns.Known(a.name); len(known) > 0 {
+		text = "DNS lookup failed; using the server's last known address"
+		fields = append(fields, zap.Stringer("address", netip.AddrPortFrom(known[0], a.port)))
+	}
+	a.failureLog.Log(log, zap.WarnLevel, text, fields...)
 }
 
 // noteConnected records that an address has accepted a connection, unless the name has moved during the dial.
 func (a *address) noteConnected(to netip.AddrPort) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if slices.Contains(a.known, to) {
+	if slices.Contains(a.dns.Known(a.name), to.Addr()) {
 		a.Resolved.Store(&ResolvedAddr{Addr: to, Until: time.Now().Add(resolveTTL)})
 	}
 }
@@ -89,39 +108,17 @@ func (a *address) noteConnected(to netip.AddrPort) {
 // noteRefused forgets an address until a lookup returns it again. The comet has left it, and whatever listens there
 // next may be a stranger.
 func (a *address) noteRefused(to netip.AddrPort) {
-	if a.name == "" {
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if slices.Contains(a.known, to) {
-		a.refused = append(a.refused, to)
-		a.setKnownLocked(slices.DeleteFunc(slices.Clone(a.known), func(other netip.AddrPort) bool { return other == to }))
+	if a.name != "" {
+		a.dns.Forget(a.name, to.Addr())
+		a.expireIfLeft()
 	}
 }
 
-func (a *address) hasRefused() bool {
+// expireIfLeft keeps the event loops from dialling an address that the name no longer has.
+func (a *address) expireIfLeft() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.refused) > 0
-}
-
-// restoreRefused undoes noteRefused for the addresses that DNS has returned again, and ignores all others.
-func (a *address) restoreRefused(returned []netip.AddrPort) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, to := range returned {
-		if i := slices.Index(a.refused, to); i >= 0 {
-			a.refused = slices.Delete(a.refused, i, i+1)
-			a.setKnownLocked(append(slices.Clone(a.known), to))
-		}
-	}
-}
-
-// setKnownLocked replaces the known addresses, and keeps the event loops from dialling any other.
-func (a *address) setKnownLocked(all []netip.AddrPort) {
-	a.known = all
-	if last, ok := a.AddrPort(); ok && !slices.Contains(all, last) {
+	if last, ok := a.AddrPort(); ok && !slices.Contains(a.dns.Known(a.name), last.Addr()) {
 		a.Resolved.Store(&ResolvedAddr{Addr: last, Until: PastDeadline})
 	}
 }
@@ -132,7 +129,7 @@ func (c *Connector) retainAddress(hostPort string) *address {
 	defer c.mu.Unlock()
 	a := c.addresses[hostPort]
 	if a == nil {
-		a = newAddress(hostPort)
+		a = c.newAddress(hostPort)
 	}
 	if a.name == "" {
 		return a
@@ -156,7 +153,7 @@ func (c *Connector) dropAddress(hostPort string) {
 	a.pools--
 	if a.pools == 0 {
 		delete(c.addresses, hostPort)
-		a.cancelLookup()
+		a.endLookups()
 	}
 }
 
@@ -167,5 +164,5 @@ func (c *Connector) addressOf(hostPort string) *address {
 	if a := c.addresses[hostPort]; a != nil {
 		return a
 	}
-	return newAddress(hostPort)
+	return c.newAddress(hostPort)
 }

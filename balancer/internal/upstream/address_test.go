@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -19,7 +18,6 @@ import (
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/strictdns"
 	"github.com/halleycomet/halley/internal/net/testhook"
-	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -396,34 +394,4 @@ func TestNameIsDialledFromEachSource(t *testing.T) {
 	if got[sources[0]] != 2 || got[sources[1]] != 2 {
 		t.Errorf("dialled from %v, want each of %v twice", got, sources)
 	}
-}
-
-func TestFailedQueryKeepsTheKnownAddresses(t *testing.T) {
-	t.Parallel()
-	testenv.Run(t, func(t *testing.T) {
-		const own, stranger = "comet.example. 0 A 127.0.0.2", "comet.example. 0 A 127.0.0.9"
-		server, resolver := dnstest.InMemory(t, own)
-		a := newAddress(namedComet)
-		a.dns.Base = resolver
-		mustResolve := func(when, want string) {
-			t.Helper()
-			if got, err := new(Connector).resolve(t.Context(), a, lookupPatience); fmt.Sprint(got) != want {
-				t.Fatalf("%s: got %v (%v), want %s", when, got, err, want)
-			}
-		}
-		server.Fail("AAAA", 0)
-		mustResolve("with a query that has always failed", "[127.0.0.2:80]")
-		server.Recover()
-		mustResolve("without a failure", "[127.0.0.2:80]")
-		server.Fail("AAAA", 0)
-		server.SetZone(t, stranger)
-		mustResolve("with a query that fails again", "[127.0.0.2:80]")
-		a.noteRefused(netip.MustParseAddrPort("127.0.0.2:80"))
-		mustResolve("after a refusal", "[]")
-		server.SetZone(t, own, stranger)
-		mustResolve("when a partial answer has the refused address", "[127.0.0.2:80]")
-		server.SetZone(t, stranger)
-		server.Recover()
-		mustResolve("after the failure", "[127.0.0.9:80]")
-	})
 }

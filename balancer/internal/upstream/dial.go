@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/strictdns"
 )
 
-// dial makes a TCP connection to hostPort, of which a is the address. patience is that of [Connector.resolve].
+// dial makes a TCP connection to hostPort, of which a is the address. patience is that of [strictdns.Resolver.Resolve].
 func (c *Connector) dial(ctx context.Context, hostPort string, a *address, patience time.Duration) (conn net.Conn, err error) {
 	isNameOfSimulation := c.Host.Load() != nil && c.lookupIPAddr == nil
 	if a.name == "" || isNameOfSimulation {
@@ -22,12 +22,12 @@ func (c *Connector) dial(ctx context.Context, hostPort string, a *address, patie
 		})
 		return conn, err
 	}
-	all, err := c.resolve(ctx, a, patience)
+	all, err := a.resolve(ctx, patience)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
 	err = c.trySources(func(bind bindFunc) (err error) {
-		conn, err = strictdns.DialAddresses(ctx, all, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+		conn, err = strictdns.DialAddresses(ctx, all, a.port, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 			return c.dialAndRemember(ctx, a, to, bind)
 		})
 		return err

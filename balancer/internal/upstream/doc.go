@@ -28,6 +28,6 @@
 // request body is streamed (upload). Pool.mu guards the sets of idle and waiting connections, which other
 // goroutines may inspect or interrupt. No other lock is taken under it.
 //
-// Each host name has at most one lookup at a time, in a goroutine that may outlast the dial that started it. The lookup ends
-// after strictdns.LookupTimeout, or when the name's last Pool is closed. Connector.mu is taken before address.mu.
+// The lookup of a host name may outlast the dial that started it, but ends when the name's last Pool is closed.
+// The lock of the name's strictdns.Resolver is taken under address.mu.
 package upstream

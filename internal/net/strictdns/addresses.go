@@ -19,10 +19,10 @@ type dialFunc = func(context.Context, netip.AddrPort) (net.Conn, error)
 // DialAddresses does for a list of addresses what [net.Dialer] does only for a name (Happy Eyeballs). It dials the
 // family of the first address, and also the other family once the first has failed or used up its head start. If both
 // fail, the error is that of the first address.
-func DialAddresses(ctx context.Context, all []netip.AddrPort, dial dialFunc) (net.Conn, error) {
+func DialAddresses(ctx context.Context, all []netip.Addr, port uint16, dial dialFunc) (net.Conn, error) {
 	var preferred, others []netip.AddrPort
-	for _, to := range all {
-		if to.Addr().Is4() == all[0].Addr().Is4() {
+	for _, ip := range all {
+		if to := netip.AddrPortFrom(ip, port); ip.Is4() == all[0].Is4() {
 			preferred = append(preferred, to)
 		} else {
 			others = append(others, to)

@@ -28,8 +28,8 @@ func TestSilentAddressLeavesTimeForTheNext(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			began := time.Now()
-			all := []netip.AddrPort{netip.MustParseAddrPort(silent), good}
-			conn, err := strictdns.DialAddresses(ctx, all, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+			all := []netip.Addr{netip.MustParseAddrPort(silent).Addr(), good.Addr()}
+			conn, err := strictdns.DialAddresses(ctx, all, 80, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 				if to == good {
 					conn, _ := net.Pipe()
 					return conn, nil

@@ -11,7 +11,8 @@
 //     over, because the name may have been missing there only at first.
 //   - Once it has found the name without a failed query, each lookup with a failed query is an error. Until then it returns
 //     partial answers, because at some sites one query always fails. Its caller needs the result of an earlier lookup to stand in.
-//   - [Dial] does that by itself: the name's last addresses stand in for a query that fails or is slow. It still follows a host that has moved.
+//   - [Resolver.Resolve] and [Dial] do that by themselves: the last addresses stand in for a query that fails or is slow. They still follow a host that has moved.
+//   - [Dial] dials no address of a name that has become unknown, as that of a stopped container does.
 //
 // A query has failed if it ends in a timeout, a network error or SERVFAIL. Go takes REFUSED for an answer. The C library's
 // resolver, which the released programs do not use, hides such failures. The hosts file comes before all search domains.
@@ -19,7 +20,7 @@
 // # Goroutines and locks
 //
 // The lookup of a name that may have a partial answer has a second goroutine, which is cancelled when the lookup returns.
-// So has a dial whose name has both kinds of address, or a slow lookup. That lookup may outlive it, by at most twice [LookupTimeout].
+// So have [Dial], and a dial of both kinds of address. The dials of a name share one lookup at a time, which may outlive them by twice [LookupTimeout].
 // Resolver.mu guards the remembered names.
 package strictdns
 
@@ -30,8 +31,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-
-	"golang.org/x/sync/singleflight"
+	"time"
 )
 
 // maxNames is how many names a Resolver remembers at least. It needs a limit because the targets of SRV records come and go.
@@ -42,9 +42,13 @@ type Resolver struct {
 	// Base makes the queries. Nil: the system's resolver.
 	Base *net.Resolver
 
-	configFile string // for tests; empty: the system's
+	// These are optional, and only for [Resolver.Resolve].
+	KeepIfUnknown bool                                                // the last addresses also stand in while a name is unknown
+	Life          context.Context                                     // ends the lookups
+	AfterLookup   func(took time.Duration, err error)                 // gets the outcome of each lookup, until Life ends
+	TestLookup    func(context.Context, string) ([]net.IPAddr, error) // replaces DNS in tests
 
-	lookups singleflight.Group // those of dials, by name
+	configFile string // for tests; empty: the system's
 
 	mu sync.Mutex
 	// Guarded by mu. When recent is full, it replaces older.
@@ -58,7 +62,8 @@ type question struct{ kind, name string }
 type memory struct {
 	fullName    string       // the name with the earliest search domain in which it was found
 	wasComplete bool         // fullName has had an answer without a failed query
-	addresses   []net.IPAddr // the last ones, for Dial
+	addresses   []netip.Addr // the last ones, for Resolve; never changed in place
+	running     *lookup      // nil between the lookups of Resolve
 }
 
 // askFunc makes one lookup of a name with the given resolver.
