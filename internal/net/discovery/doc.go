@@ -19,8 +19,9 @@
 //
 // Each comet is in [Finder.List] once, as described by the first entry for it. New comets in an
 // answer or in the file are added at once. A comet that is missing from one answer stays until it is
-// missing from the next one, too. Incomplete or empty answers and unusable files change nothing. A
-// lookup takes at most 5 s, and a name or a file has at most 4096 comets. Package strictdns decides
+// missing from the next one, too, or from 360 if the name server lists only samples (history.go).
+// Incomplete or empty answers and unusable files change nothing. A
+// lookup takes at most 5 s, and an answer or a file has at most 4096 comets. Package strictdns decides
 // whether a lookup with a failed query is incomplete.
 //
 // # Goroutines and locks

@@ -143,9 +143,9 @@ func lookUpService(ctx context.Context, dns Resolver, l lookup) ([]Comet, error)
 // answers is what a name has stood for so far.
 type answers struct {
 	list       []Comet
-	missing    map[string]bool // addresses in list that the last answer did not have
-	lastResult lookupResult    // result of the last lookup; empty before the first
-	lookedUp   bool            // the first lookup has finished or timed out
+	history    history
+	lastResult lookupResult // result of the last lookup; empty before the first
+	lookedUp   bool         // the first lookup has finished or timed out
 }
 
 // lookupResult is the result of a lookup, and the metric label.
@@ -167,20 +167,17 @@ func resultOf(err error) lookupResult {
 	return lookupFailed
 }
 
-// mergeAnswer uses a complete answer and reports whether the list has changed. New comets are added at
-// once. Missing ones stay until the next answer lacks them, too, since the name servers of a zone
-// do not change at the same moment.
+// mergeAnswer uses the answer of a successful lookup and reports whether the list has changed. New comets are added at
+// once, and missing ones stay for a while.
 func (a *answers) mergeAnswer(got []Comet) (changed bool) {
+	a.history.add(got)
 	next := slices.Clone(got)
-	missing := make(map[string]bool)
 	for _, old := range a.list {
-		there := slices.ContainsFunc(got, func(l Comet) bool { return l.Addr == old.Addr })
-		if !there && !a.missing[old.Addr] {
-			missing[old.Addr] = true
+		if a.history.holds(old.Addr) {
 			next = append(next, old)
 		}
 	}
 	changed = !slices.Equal(next, a.list)
-	a.list, a.missing = next, missing
+	a.list = next
 	return changed
 }
