@@ -2,17 +2,19 @@ package hostaddr
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
 )
 
-// fakeInterfaces parses a text like "lo=127.0.0.1/8 eth0=10.1.2.3/16".
+// fakeInterfaces parses a text like "lo=127.0.0.1/8 eth0=10.1.2.3/16". An address that ends with * is marked.
 func fakeInterfaces(text string) func() ([]ownAddr, error) {
 	return func() (addrs []ownAddr, err error) {
 		for _, a := range strings.Fields(text) {
 			on, network, _ := strings.Cut(a, "=")
-			addrs = append(addrs, ownAddr{netip.MustParsePrefix(network), on})
+			network, isMarked := strings.CutSuffix(network, "*")
+			addrs = append(addrs, ownAddr{netip.MustParsePrefix(network), on, isMarked})
 		}
 		return addrs, nil
 	}
@@ -20,10 +22,10 @@ func fakeInterfaces(text string) func() ([]ownAddr, error) {
 
 func TestResolve(t *testing.T) {
 	const (
-		lo    = "lo=127.0.0.1/8 lo=::1/128 "
-		one   = lo + "eth0=10.1.2.3/16 eth0=fe80::1/64 eth0=fd00::1/64 eth1=8.8.8.8/24 tail0=100.64.0.9/10"
-		two   = lo + "eth0=10.1.2.3/16 eth1=192.168.0.9/24 eth1=fd00::9/64 eth1=fe80::9/64"
-		multi = lo + "eth0=10.1.2.3/16 eth0=10.1.2.4/16"
+		lo       = "lo=127.0.0.1/8 lo=::1/128 "
+		one      = lo + "eth0=10.1.2.3/16 eth0=fe80::1/64 eth0=fd00::1/64 eth1=8.8.8.8/24 tail0=100.64.0.9/10"
+		two      = lo + "eth0=10.1.2.3/16 eth1=192.168.0.9/24 eth1=fd00::9/64 eth1=fe80::9/64"
+		floating = lo + "eth0=10.1.2.3/16 eth0=10.1.0.50/16 eth0=10.1.0.51/32"
 	)
 	for _, c := range []struct {
 		name, addr, has string
@@ -60,11 +62,22 @@ func TestResolve(t *testing.T) {
 		{"by network, IPv6", "[fd00::/64]:7946", two, false, "[fd00::9]:7946", ""},
 		{"by network, loopback", "127.0.0.0/8:1", two, false, "127.0.0.1:1", ""},
 		{"by network, none", "172.16.0.0/12:7946", two, false, "", "no address in 172.16.0.0/12; its addresses are 10.1.2.3 (eth0)"},
-		{"by network, several", "10.1.0.0/16:7946", multi, false, "", "several"},
+		{"by network, several", "10.1.0.0/16:7946", lo + "eth0=10.1.2.3/16 eth1=10.1.2.4/16", false, "", "several"},
 		{"by no network", "10.1.0.0/99:7946", two, false, "", "is not a network"},
 		{"by interface", "eth1:7946", two, false, "192.168.0.9:7946", ""},
 		{"by interface, loopback", "lo:7946", two, false, "127.0.0.1:7946", ""},
-		{"by interface, several", "eth0:7946", multi, false, "", "several"},
+		{"by interface, several", "eth0:7946", lo + "eth0=fd00::50/64 eth0=fd00::3/64", false, "", "several"},
+
+		{"floating", ":8080", floating, false, "10.1.2.3:8080", ""},
+		{"floating, by network", "10.1.0.0/16:8080", floating, false, "10.1.2.3:8080", ""},
+		{"floating, by interface", "eth0:8080", floating, false, "10.1.2.3:8080", ""},
+		{"floating, asked for", "10.1.0.50/32:8080", floating, false, "10.1.0.50:8080", ""},
+		{"floating, beside another interface", ":8080", floating + " eth1=192.168.0.9/24", false, "", "several"},
+		{"private after public", ":8080", lo + "eth0=8.8.8.8/24 eth0=10.1.2.3/16", false, "10.1.2.3:8080", ""},
+		{"floating, IPv6", ":8080", lo + "eth0=fd00::50/64* eth0=fd00::3/64 eth0=fd00::51/128*", false, "[fd00::3]:8080", ""},
+		{"marked, alone", ":8080", lo + "eth0=fd00::3/64* eth0=fe80::1/64", false, "[fd00::3]:8080", ""},
+		{"all marked", ":8080", lo + "eth0=fd00::50/64* eth0=fd00::3/64*", false, "", "several"},
+		{"marked, beside another interface", ":8080", lo + "eth0=fd00::3/64* eth1=fd01::3/64", false, "", "several"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := resolveAddr(c.addr, c.dialled, fakeInterfaces(c.has))
@@ -82,6 +95,20 @@ func TestResolve(t *testing.T) {
 	}
 	if addrs, err := ownAddrs(); err != nil || len(addrs) == 0 {
 		t.Errorf("this machine's addresses: %v, %v", addrs, err)
+	}
+}
+
+func TestMarkedAddrs(t *testing.T) {
+	t.Parallel()
+	const table = `fd000000000000000000000000000001 02 40 00 80     eth0
+fd000000000000000000000000000002 02 40 00 82     eth0
+fd000000000000000000000000000003 02 80 00 a0     eth0
+fd000000000000000000000000000004 1a2 40 00 01     eth1
+fd000000000000000000000000000005 02 40 00 00     eth0
+fd00 02
+`
+	if got, want := fmt.Sprint(markedAddrs(table)), "[fd00::2 fd00::3 fd00::4]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
