@@ -83,7 +83,7 @@ func (c confirmColumn) start(t *testing.T) confirmPair {
 	return confirmPair{comet, balancer, "http://" + addrs["listen"] + cloud.Path}
 }
 
-// verdict gives the ratio of this tree to the last release in each round, and compares that with the load's target.
+// verdict compares each round's ratio of this tree to the last release with the load's target.
 func (l confirmLoad) verdict(tab *sideTable) string {
 	ours, theirs := values(tab.figures[l.id][tab.columns[0]]), values(tab.figures[l.id][tab.columns[1]])
 	if len(ours) == 0 || len(ours) != len(theirs) {
@@ -96,5 +96,5 @@ func (l confirmLoad) verdict(tab *sideTable) string {
 	target := float64(l.target)
 	meetsTarget := func(ratio float64) bool { return (l.isRate && ratio >= target) || (!l.isRate && ratio <= target) }
 	isMet := meetsTarget(testenv.Median(ratios)) || (l.target == noCost && slices.ContainsFunc(ratios, meetsTarget))
-	return fmt.Sprintf("ratio %s; %g: %s", spread("%.2f", ratios), target, map[bool]string{true: "met", false: "**missed**"}[isMet])
+	return fmt.Sprintf("%g: %s", target, map[bool]string{true: "met", false: "**missed**"}[isMet])
 }
