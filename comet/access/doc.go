@@ -67,6 +67,7 @@
 // A change applies to new operations at once. When the next check confirms it, it ends the subscriptions that the rules now
 // deny, and the sessions whose tokens no key verifies. If a subscription now needs the backend's consent, its session ends.
 //
+// The sessions of a key that has left a file all end at once.
 // For 15 minutes after a key has left its file or URL, its tokens are refused with keys_pending, because a wrong file can be
 // repaired, and a provider's replicas and caches can disagree. That holds for the last 64 withdrawn keys.
 //
@@ -81,8 +82,8 @@
 // Run fetches them at its start, every 5 minutes, and when no key verifies a token, but always 10 s after the last
 // fetch at the earliest. No handshake waits for that. A token that no key verifies is refused for good only after a
 // fetch that began later than the token first came. While the provider does not answer with a key set, the keys in use
-// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. They too end at the drain
-// rate, but first, and a key that has returned ends no more. Until its turn, such a session still gets the messages of its
+// stay. A withdrawn key ends its sessions when the next fetch, 10 s later, has other usable keys too. These sessions end at the drain
+// rate, ahead of those of changed rules, unless the key returns. Until its turn, such a session still gets the messages of its
 // subscriptions. It ends at once if it subscribes or publishes.
 // Redirects are not followed, and secrets in the set are skipped.
 //

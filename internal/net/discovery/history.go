@@ -10,7 +10,7 @@ const (
 	plainHold = 2
 	// sampleHold takes its place if the answers are samples. That is half an hour at the default interval.
 	sampleHold = 360
-	// minSample is the length to which Route 53 cuts its answers. Consul's are longer.
+	// minSample is the length to which Route 53 cuts its answers. Consul's usually are longer.
 	minSample = 8
 )
 
