@@ -81,3 +81,15 @@ func TestEndlessSamplesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressFromBeforeTheLengthChangedIsNoSignOfSamples(t *testing.T) {
+	t.Parallel()
+	var a answers
+	want := numbered(1, 10)
+	for _, got := range [][]Comet{numbered(1, 9), numbered(2, 10), want, want} {
+		a.mergeAnswer(got)
+	}
+	if !slices.Equal(a.list, want) {
+		t.Errorf("got %v, want %v", a.list, want)
+	}
+}
