@@ -116,3 +116,26 @@ func TestGoodbyeExcusesOnlyARefusedConnect(t *testing.T) {
 		})
 	}
 }
+
+func TestIDsThatDoNotCountUpShowNoRetry(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		client     Client
+		id, nextID string
+		isUrgent   bool
+	}{
+		"a program always has one id": {OtherClient, "4", "4", true},
+		"a program's poll had no id":  {OtherClient, "", "5", true},
+		"a library sends no ids":      {CometD, "", "", false},
+	} {
+		testenv.Run(t, func(t *testing.T) {
+			tracker := New(c.client)
+			tracker.Connected(Connect{ID: c.id, IsPoll: true, IsAlone: true}, never)
+			tracker.Responded()
+			time.Sleep(minRetryPause)
+			if !tracker.Connected(Connect{ID: c.nextID, IsPoll: true, IsAlone: true, AsksForNoHold: c.isUrgent}, never) {
+				t.Errorf("%s: the session ends, want it to go on", name)
+			}
+		})
+	}
+}
