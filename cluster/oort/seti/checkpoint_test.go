@@ -138,6 +138,26 @@ func TestSubscribeDoesNotWaitForABatchToFill(t *testing.T) {
 	})
 }
 
+// Without a pause, each login of a crowd would cost every link a batch.
+func TestWaitingSubscribesLeaveAPauseBetweenBatches(t *testing.T) {
+	t.Parallel()
+	const comets, pauses, pausePerComet = 3, 10, 500 * time.Microsecond
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(comets)[0]
+		c.Network.SetLatency(time.Microsecond)
+		time.Sleep(3 * time.Second)
+		began := time.Now()
+		for i := range pauses + 1 {
+			session := localSession(c, k.Server)
+			must(c, k.Seti().Associate(userName(i), session))
+			k.Seti().AwaitAnnounced(c.Context(), session)
+		}
+		if got, want := time.Since(began), pauses*comets*pausePerComet; got < want {
+			c.Errorf("the batches took %v, want at least %v", got, want)
+		}
+	})
+}
+
 // The pieces of a long list keep their pace, because they could overflow the link's queue.
 func TestWaitingSubscribesDoNotHurryAList(t *testing.T) {
 	t.Parallel()
