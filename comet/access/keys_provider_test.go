@@ -150,6 +150,25 @@ func TestEachWithdrawnKeyHasItsTimeToReturn(t *testing.T) {
 	})
 }
 
+// Otherwise each reading would add copies of the keys in force, and push out one that may return.
+func TestKeysInForceDoNotCountAsWithdrawn(t *testing.T) {
+	t.Parallel()
+	var p Policy
+	keys, _ := keyPair(t, "1")
+	cfg := Config{JWKSFile: file(t, "keys", []byte(keys))}
+	for range 2 {
+		v, err := loadKeys(&cfg, cfg.keyFiles()[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.useKeys(v)
+		p.keyReadings.add(v)
+	}
+	if got := p.verifier.Load().withdrawn; got != nil {
+		t.Errorf("got %d withdrawn keys, want none", len(got.keys))
+	}
+}
+
 func TestWithdrawnKeysAreLimited(t *testing.T) {
 	t.Parallel()
 	var p Policy
