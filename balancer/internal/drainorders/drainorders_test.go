@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,5 +77,12 @@ func TestOrderThatReturnsWithoutItsLabelKeepsIt(t *testing.T) {
 	exchange(t, b, other)
 	if got := other.Find("x").Label; got != "a" {
 		t.Errorf("got the label %q, want a", got)
+	}
+}
+
+func TestOrderWithAnOverlongLabelIsRefused(t *testing.T) {
+	orders := map[string]Order{"x": {Kind: Move, At: 1, Label: strings.Repeat("a", maxName+1)}}
+	if err := NewBook(time.Now()).Merge(Copy{Clock: 1, Comets: orders}); err == nil {
+		t.Error("got no error, want the copy refused")
 	}
 }

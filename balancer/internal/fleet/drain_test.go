@@ -211,7 +211,11 @@ func TestDrainDoesNotPassToAnotherNameAtTheURL(t *testing.T) {
 
 // The comet calls itself comet-a, so only the list can say that it is the drained server.
 func TestCometInheritsOnlyTheDrainOfItsNameInTheList(t *testing.T) {
-	for entry, want := range map[string]lifecycle.State{"http://a name=one": lifecycle.Draining, "http://a name=two": lifecycle.Healthy} {
+	for entry, want := range map[string]lifecycle.State{
+		"http://a name=one": lifecycle.Draining,
+		"http://a name=two": lifecycle.Healthy,
+		"http://c":          lifecycle.Healthy, // The comet is not listed.
+	} {
 		t.Run(entry, func(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				g := newGossip()
@@ -228,6 +232,23 @@ func TestCometInheritsOnlyTheDrainOfItsNameInTheList(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestListedCometThatBeginsToGossipInheritsNoDrainOfAnotherName(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		g := newGossip()
+		b := newBench(t, g, "http://a name=one", "http://b")
+		b.run()
+		g.setView()
+		close(g.synced)
+		synctest.Wait()
+		if err := b.fleet.Drain("http://a:80", MoveClients); err != nil {
+			t.Fatal(err)
+		}
+		b.setList("http://a name=two", "http://b")
+		g.setView(at("comet-a", "a", 1, cluster.Up))
+		b.want("a:80", lifecycle.Healthy)
+	})
 }
 
 // New sessions go to suspect comets if none is healthy, and to full ones as the last resort.
