@@ -251,6 +251,22 @@ func TestListedCometThatBeginsToGossipInheritsNoDrainOfAnotherName(t *testing.T)
 	})
 }
 
+func TestPredecessorsDrainKeepsNoClientsOnAnUnlistedServer(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		b := newBench(t, nil, "http://a name=one", "http://b")
+		b.run()
+		if err := b.fleet.Drain("http://a:80", KeepClients); err != nil {
+			t.Fatal(err)
+		}
+		b.setList("http://a name=two", "http://b")
+		successor := b.comet("a:80")
+		b.setList("http://b")
+		if successor.KeepsClients() {
+			t.Error("it keeps its clients, want them moved")
+		}
+	})
+}
+
 // New sessions go to suspect comets if none is healthy, and to full ones as the last resort.
 func TestOpenness(t *testing.T) {
 	cs := gossiping(4)
