@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -180,5 +181,23 @@ func TestGoClientThatLosesAResponseGetsANewSession(t *testing.T) {
 				t.Errorf("after %d breaks, the session goes on: %t; want 1 break and %t", breaks, goesOn, isQuiet)
 			}
 		})
+	}
+}
+
+func TestHandshakesThatAreTakenForCometDs(t *testing.T) {
+	t.Parallel()
+	const channel, types, version = `"channel":"/meta/handshake"`, `"supportedConnectionTypes":["long-polling"]`, `"version":"1.0"`
+	for _, c := range []struct {
+		fields []string
+		want   bool
+	}{
+		{[]string{`"ext":{"channel":"web"}`, types, channel, `"id":"1"`, version}, true},
+		{[]string{version, types, channel}, false},
+		{[]string{channel, version, types, `"ext":{"channel":"web"}`}, false},
+	} {
+		text := "{" + strings.Join(c.fields, ",") + "}"
+		if got := isCometDHandshake(&bayeux.Message{Raw: bayeux.RawJSON(text)}); got != c.want {
+			t.Errorf("%s: got %t, want %t", text, got, c.want)
+		}
 	}
 }
