@@ -63,8 +63,8 @@ func TestSubFollowsARestartedServer(t *testing.T) {
 					t.Fatal(pub.stderr)
 				}
 				sub.says(sub.stdout, "/a 1\n")
-				if said := sub.stderr.String(); strings.Count(said, "\n") != 1 {
-					t.Errorf("says of one loss: %s", said)
+				if said := sub.stderr.String(); strings.Count(said, "\n") != 2 || !strings.Contains(said, "in a new session") {
+					t.Errorf("want one line for the loss and one for the new session, but it says: %s", said)
 				}
 			})
 		})
