@@ -123,7 +123,7 @@ func (l *link) checkWroteGuard(ctx context.Context, sequence uint64) error {
 
 // savePart adds the contents to the backup, without the selected messages, and reads them back.
 func (l *link) savePart(ctx context.Context, saved *savedLog, subject string, c contents, s Selection) error {
-	var erased uint64
+	var erased natslog.Tally
 	part, f := savedPart{After: saved.chunks}, &guardFile{ctx: ctx, link: l, subject: subject, done: saved.chunks}
 	out := bufio.NewWriterSize(f, savedChunkSize)
 	_, err := encode(out, c.without(s, &erased), l.progress)
@@ -134,7 +134,7 @@ func (l *link) savePart(ctx context.Context, saved *savedLog, subject string, c 
 		_, err = Check(l.openPart(ctx, part), l.progress)
 	}
 	if err == nil {
-		saved.Parts, saved.Erased = append(saved.Parts, part), saved.Erased+erased
+		saved.Parts, saved.Erased = append(saved.Parts, part), saved.Erased+erased.Messages
 	}
 	return explain("saving the other messages", err)
 }
