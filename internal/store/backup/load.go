@@ -22,7 +22,7 @@ func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.
 	}
 	old, err := l.info(ctx)
 	if err == nil {
-		err = cmp.Or(l.adopt(old), accept(old))
+		err = cmp.Or(l.adopt(old), l.checkNoErasure(ctx, old), accept(old))
 	}
 	if err == nil && old != nil && !natslog.IsClosed(old.Config) && natslog.CountMissingNodes(old) > 0 {
 		err = errNodeMissing
@@ -58,7 +58,7 @@ func (l *link) checkMayLoad(ctx context.Context, old *js.StreamInfo) error {
 // sequence numbers as deleted, and a log has more of them than any memory holds. A stream with low numbers shows that harmlessly.
 func (l *link) checkConversion(ctx context.Context) error {
 	const first, last = 100, 102 // NATS counts deleted records only if there is a hole
-	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: []string{l.helperStream()}, Replicas: 1, MaxBytes: 1024, MaxConsumers: -1}
+	cfg := js.StreamConfig{Name: l.helperStream(), Subjects: []string{l.helperStream()}, Replicas: 1, MaxBytes: helperBytes, MaxConsumers: -1}
 	if l.conn.ConnectedClusterName() != "" {
 		cfg.Replicas = l.NewStream(0).Replicas
 	}
