@@ -1,7 +1,10 @@
 package main
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -36,6 +39,25 @@ func mustReplayOneMessage(t *testing.T, where ...string) {
 	if answer := m.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
 		t.Error(answer)
 	}
+}
+
+// The partial file's name depends on the backup's path.
+func TestCutBackupIsReadFromItsPartialFile(t *testing.T) {
+	t.Parallel()
+	_, dir := serveOneMessage(t)
+	file, restored := filepath.Join(valueOf(filepath.EvalSymlinks(t.TempDir())), "backup"), t.TempDir()
+	mustPrint(t, "", "store-backup", dir, file)
+	sum := sha256.Sum256([]byte(file))
+	partial := filepath.Join(filepath.Dir(file), fmt.Sprintf(".halley-backup-partial-%x-left", sum[:8]))
+	if err := errors.Join(os.Rename(file, partial), os.WriteFile(file, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"store-check", file}, {"store-restore", restored, file}} {
+		if c := finish(t, args...); c.wait() != cli.ExitDone || !strings.Contains(c.stderr.String(), "takes "+partial) {
+			t.Errorf("%v: got the status %d and %q, want a success that names %s", args, c.wait(), c.stderr, partial)
+		}
+	}
+	mustReplayOneMessage(t, "--store-dir", restored)
 }
 
 func TestStoreBackupCheckAndRestore(t *testing.T) {

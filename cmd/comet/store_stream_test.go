@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -68,6 +69,22 @@ func TestCommandThatWaitsForItsInputCanBeInterrupted(t *testing.T) {
 	defer w.Close()
 	if c := start(t, nil, r, "store-check", "-"); c.stop() == cli.ExitDone || !strings.Contains(c.stderr.String(), "interrupted") {
 		t.Errorf("got the status %d and %q, want an interruption", c.wait(), c.stderr)
+	}
+}
+
+// It is not parallel, since the handling of signals is that of the whole process.
+func TestCommandThatClosesTheLogOutlastsItsTerminal(t *testing.T) {
+	fatal := []os.Signal{syscall.SIGHUP, syscall.SIGPIPE}
+	for _, args := range [][]string{{"store-restore", t.TempDir()}, {"store-move", t.TempDir(), t.TempDir()}, {"store-erase", t.TempDir(), "--user", "ann"}} {
+		earlier := make(chan os.Signal, 1)
+		signal.Notify(earlier, fatal...) // This undoes what earlier commands have set.
+		signal.Stop(earlier)
+		finish(t, args...).wait()
+		for _, s := range fatal {
+			if !signal.Ignored(s) {
+				t.Errorf("%s would die of the signal %q", args[0], s)
+			}
+		}
 	}
 }
 

@@ -21,6 +21,8 @@ const copyPattern = "halley-erasure-%s.backup"
 // temporary folder, which a reboot may empty.
 var copyFolder = "."
 
+var errLateAppend = errors.New("the closed log has taken a further message, so repeat this command")
+
 // eraseByCopy erases in a NATS whose files Halley cannot change. It closes the log, makes a backup without the selected messages, and
 // restores that. The log keeps its ID and its positions. If nothing is selected, an open log stays open.
 func (l *link) eraseByCopy(ctx context.Context, s Selection) (tally natslog.Tally, err error) {
@@ -44,13 +46,20 @@ func (l *link) eraseByCopy(ctx context.Context, s Selection) (tally natslog.Tall
 		return tally, fmt.Errorf("%w; nothing was changed", err)
 	}
 
+	// This leaves old as the log was when its copy began.
 	accept := func(now *js.StreamInfo) error {
 		old = now
 		return l.checkIsWhole(ctx, now)
 	}
 	v, err := l.vacate(ctx, accept, func() error {
 		_, err := l.copyTo(ctx, accept, func(c contents) (Summary, error) { return writeFile(path, c.without(s, &tally), l.progress) })
-		return err
+		if err != nil {
+			return err
+		}
+		if now, err := l.existingInfo(ctx); err != nil || now.State.LastSeq != old.State.LastSeq {
+			return cmp.Or(err, errLateAppend)
+		}
+		return nil
 	})
 	ctx = context.WithoutCancel(ctx) // Stopping now would leave the store closed.
 	if err != nil {
@@ -60,7 +69,8 @@ func (l *link) eraseByCopy(ctx context.Context, s Selection) (tally natslog.Tall
 		return tally, err
 	}
 	if err := l.continueFrom(ctx, path, old.Config, v); err != nil {
-		return tally, fmt.Errorf("%w; no message is lost, but the store may stay closed until you give comet store-restore the file %s", err, path)
+		return tally, fmt.Errorf("%w; no message is lost, but the store may stay closed until you give comet store-restore the file %s; "+
+			"delete that file afterwards", err, path)
 	}
 	return tally, removeBackup(path)
 }
@@ -75,7 +85,7 @@ func (l *link) checkIsWhole(ctx context.Context, info *js.StreamInfo) error {
 	switch {
 	case info == nil || isUnusedCopy(info):
 		return fmt.Errorf("a command was interrupted while it loaded the log; repeat it if it was a restore or a move; if it was an erasure, "+
-			"give comet store-restore the file "+copyPattern+" from the folder in which it ran, and then erase again", "*")
+			"give comet store-restore the file "+copyPattern+" from the folder in which it ran, delete that file, and erase again", "*")
 	case stateOf(info) == natslog.Restoring:
 		return nil
 	case natslog.CountMissingNodes(info) > 0:
@@ -84,7 +94,7 @@ func (l *link) checkIsWhole(ctx context.Context, info *js.StreamInfo) error {
 	return natslog.CheckOpen(info.Config)
 }
 
-// copyPath differs between stores, also if one has a restored copy of the other's log, so that no erasure removes another's backup.
+// copyPath differs between logs and between stores, so that no erasure removes the only copy of another log.
 func (l *link) copyPath(info *js.StreamInfo) (string, error) {
 	sum := sha256.Sum256(fmt.Append(nil, info.Config.Metadata[natslog.LogKey], l.address.URLs))
 	return filepath.Abs(filepath.Join(copyFolder, fmt.Sprintf(copyPattern, fmt.Sprintf("%x", sum[:8]))))

@@ -3,10 +3,13 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
+	"path/filepath"
+	"time"
 )
 
 // File is a backup that has been read to its end, and is whole.
@@ -45,6 +48,36 @@ func Open(ctx context.Context, path string, progress Progress) (*File, error) {
 	}
 	checked.path = path
 	return checked, nil
+}
+
+// OpenOrPartial is Open, but for a backup that is cut it takes the newest whole partial file beside it, and tells notify. A command
+// leaves these two if it is killed while it copies the partial file into place. The temporary folder does not count, because
+// other users can write there.
+func OpenOrPartial(ctx context.Context, path string, progress Progress, notify func(sentence string)) (*File, error) {
+	f, failure := Open(ctx, path, progress)
+	if !errors.Is(failure, errChanged) && !errors.Is(failure, errNoBackup) {
+		return f, failure
+	}
+	target, _, err := findReplaceable(path)
+	if err != nil { // The file has never been a backup.
+		return nil, failure
+	}
+	newest, made := "", time.Time{}
+	for _, partial := range findPartialsIn(filepath.Dir(target), target) {
+		if s, err := checkFile(partial, progress); err == nil && s.Made.After(made) {
+			newest, made = partial, s.Made
+		}
+	}
+	if newest == "" {
+		return nil, failure
+	}
+	if f, err = Open(ctx, newest, progress); err != nil {
+		return nil, err
+	}
+	notify(fmt.Sprintf("%s is not whole, so this command takes %s, which an interrupted backup has left. "+
+		"Copy that file over the backup, because later backups remove it.", path, newest))
+	f.path = path // A restore derives a name from it, which must not be that of a partial file.
+	return f, nil
 }
 
 // Receive is Open for a stream. A restore reads its backup several times, so the stream is kept in a folder, in a file without a name.

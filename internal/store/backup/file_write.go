@@ -81,12 +81,14 @@ func partialPrefixOf(path string) string {
 }
 
 // findPartials returns what killed commands have written for a backup. If that is in the temporary folder, it names each file twice.
-func findPartials(path string) (partials []string) {
-	for _, folder := range []string{filepath.Dir(path), os.TempDir()} {
-		names, _ := fs.Glob(os.DirFS(folder), partialPrefixOf(path)+"*") // It fails only for a bad pattern.
-		for _, name := range names {
-			partials = append(partials, filepath.Join(folder, name))
-		}
+func findPartials(path string) []string {
+	return append(findPartialsIn(filepath.Dir(path), path), findPartialsIn(os.TempDir(), path)...)
+}
+
+func findPartialsIn(folder, path string) (partials []string) {
+	names, _ := fs.Glob(os.DirFS(folder), partialPrefixOf(path)+"*") // It fails only for a bad pattern.
+	for _, name := range names {
+		partials = append(partials, filepath.Join(folder, name))
 	}
 	return partials
 }
