@@ -16,7 +16,7 @@ import (
 // erasingKey marks a log that such an erasure has closed or loaded.
 const erasingKey = natslog.KeyPrefix + "erasing"
 
-var errErasing = errors.New("an erasure of release 0.11.0 was interrupted; finish it with comet store-erase of that release, which works with newer nodes")
+var errErasing = errors.New("an erasure of release 0.11.0 was interrupted; repeat comet store-erase with that release, which opens the log, and then with this one")
 
 // checkNoErasure keeps a command from taking what such an erasure has left for the rest of a restore. The log may be nil.
 func (l *link) checkNoErasure(ctx context.Context, info *js.StreamInfo) error {
