@@ -64,8 +64,8 @@ func TestOldestPacksKeepTheirStrideWhenJumpsAreDropped(t *testing.T) {
 	}
 }
 
-// A command of 0.10.0 reads the jumps as a list, also in a closed log.
-func TestFormerReleaseCannotReadPackedJumps(t *testing.T) {
+// A closed log has another value as its layout, so only the form of its jumps says that it has packs.
+func TestPackedJumpsAreNotStoredAsAList(t *testing.T) {
 	l := newFakeLog(t)
 	l.setPacked(true)
 	if metadata := l.info.Config.Metadata; metadata[LayoutKey] != "3" || json.Unmarshal([]byte(metadata[JumpsKey]), new([]Jump)) == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"maps"
 	"strconv"
 
@@ -25,9 +24,6 @@ const (
 	batchSequenceHeader = "Nats-Batch-Sequence"
 	BatchCommitHeader   = "Nats-Batch-Commit"
 )
-
-// ErrNotSent means that nothing of a batch is stored.
-var ErrNotSent = errors.New("the batch has not reached the stream")
 
 var errNoConfirmation = errors.New("the response is not a confirmation from the stream")
 
@@ -65,7 +61,7 @@ func (l Layout) SendBatch(ctx context.Context, conn *nats.Conn, messages []*nats
 			break
 		}
 		if err := conn.PublishMsg(part); err != nil {
-			return 0, fmt.Errorf("%w: %w", ErrNotSent, err)
+			return 0, err
 		}
 	}
 	part.Header.Set(BatchCommitHeader, "1")
@@ -75,8 +71,6 @@ func (l Layout) SendBatch(ctx context.Context, conn *nats.Conn, messages []*nats
 	}
 	err = Request(ctx, conn, part, &ack)
 	switch {
-	case errors.Is(err, nats.ErrNoResponders):
-		return 0, fmt.Errorf("%w: %w", ErrNotSent, err)
 	case err != nil:
 		return 0, err
 	case ack.Stream != l.Stream || ack.Batch != id:
