@@ -52,6 +52,7 @@ type packer struct {
 func newPacker(ctx context.Context, conn *nats.Conn, logs *logSet, names natslog.Layout) *packer {
 	p := &packer{Layout: names, conn: conn, logs: logs}
 	p.queue.Limit = gather.Size{Messages: natslog.MaxBatchRecords, Bytes: natslog.MaxBatchBytes}
+	p.queue.MaxWaitingBytes = waitingAppendBytes
 	p.queue.Write = func(group []*appendRequest) func() {
 		responses := p.append(ctx, group)
 		return func() {

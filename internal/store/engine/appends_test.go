@@ -2,7 +2,9 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,4 +77,52 @@ func TestRequestIsAbandonedWhenItsCometHasGivenUp(t *testing.T) {
 			t.Error("the request still waits")
 		}
 	})
+}
+
+func TestStalledLeaderDropsRequestsBeyondItsLimitAndTakesTheirRepeats(t *testing.T) {
+	t.Parallel()
+	cfg := Config{Dir: t.TempDir()}
+	e, _ := mustStart(t, cfg)
+	api, log := apiOf(t, e), defaultLog.NewStream(101)
+	log.Replicas = 1
+	natslog.BeginWithPacks(&log)
+	stream, err := api.CreateStream(t.Context(), log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, writers := api.Conn(), packers{dropped: new(atomic.Uint64)}
+	if err := writers.answerAppends(t.Context(), conn, "stalled", newLogSet(cfg)); err != nil {
+		t.Fatal(err)
+	}
+	const size = 4 << 20
+	subject := readwire.AppendSubject("stalled")
+	requestOf := func(key string) []byte {
+		return pack.Append(fmt.Appendf(nil, "%s %s ", log.Name, log.Metadata[natslog.LogKey]), pack.KeyOf(key), "a", "", "", make([]byte, size))
+	}
+	mustConfirm := func(key string) {
+		testenv.Until(t, storetest.Patience, "a confirmation of "+key, func() bool {
+			response, err := conn.Request(subject, requestOf(key), time.Second)
+			return err == nil && bytes.HasPrefix(response.Data, []byte(readwire.Appended))
+		})
+	}
+	mustConfirm("first")
+
+	writers.mu.Lock()
+	p := writers.byStream[log.Name]
+	writers.mu.Unlock()
+	p.mu.Lock() // The next write stalls.
+	repeated := requestOf("repeated")
+	for sent := 0; sent < 2*waitingAppendBytes && writers.dropped.Load() == 0; sent += size {
+		_, _ = conn.Request(subject, repeated, time.Millisecond)           // There is no response yet.
+		_, _ = conn.Request(subject, []byte("no log"), storetest.Patience) // This response shows that the former request is queued.
+	}
+	p.mu.Unlock()
+	if writers.dropped.Load() == 0 {
+		t.Errorf("no request was dropped, although twice the limit of %d bytes was sent", waitingAppendBytes)
+	}
+
+	mustConfirm("repeated")
+	if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs != 2 {
+		t.Errorf("got %+v and %v, want each of the two messages once", info, err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
 func TestVerificationCountsRecordsAndFindsDamage(t *testing.T) {
@@ -27,5 +28,18 @@ func TestVerificationCountsRecordsAndFindsDamage(t *testing.T) {
 	}
 	if got := verify(newLogSet(cfg), defaultLog.Stream); got.Fault == "" {
 		t.Errorf("got %+v for a damaged record, want a fault", got)
+	}
+}
+
+// A program of 0.11.0 waits for as many different names as there are nodes, before it erases or packs.
+func TestAnswerToTheCensusNamesTheNode(t *testing.T) {
+	t.Parallel()
+	e, _ := mustStart(t, Config{Dir: t.TempDir()})
+	response, err := apiOf(t, e).Conn().Request(readwire.CensusSubject, []byte(defaultLog.Stream), storetest.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := string(response.Data), `{"node":"`+e.serving.Load().Name()+`"}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

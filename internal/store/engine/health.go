@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -15,9 +16,23 @@ import (
 // healthPrefix and the name of a node are the subject on which it says what is wrong with it. An empty answer is good.
 const healthPrefix = "halley-health."
 
-func serveHealthChecks(conn *nats.Conn, s *server.Server) error {
+// namesakeMemory is how long a node is unhealthy after another one with its name has connected. That one tries about every second.
+const namesakeMemory = 10 * time.Second
+
+// noteNamesake is called when the server turns away a node that has its own name.
+func (e *Engine) noteNamesake() { e.namesakeSeen.Store(new(time.Now())) }
+
+// healthOf is [faultOf], but also knows of a namesake. NATS calls both nodes healthy, although they count as one of the three.
+func (e *Engine) healthOf(s checkable) (fault string) {
+	if seen := e.namesakeSeen.Load(); seen != nil && time.Since(*seen) < namesakeMemory {
+		return fmt.Sprintf("another running node is also named %q: each node needs its own --name", e.cfg.Name)
+	}
+	return faultOf(s)
+}
+
+func (e *Engine) serveHealthChecks(conn *nats.Conn, s *server.Server) error {
 	_, err := conn.Subscribe(healthPrefix+s.Name(), func(m *nats.Msg) {
-		_ = m.Respond([]byte(faultOf(s))) // without an answer the check fails
+		_ = m.Respond([]byte(e.healthOf(s))) // without an answer the check fails
 	})
 	return err
 }
@@ -39,7 +54,8 @@ func faultOf(s checkable) string {
 	}
 }
 
-// Check asks the node at HOST:PORT whether it can write, and, if it is one of three, has a leader and has caught up.
+// Check asks the node at HOST:PORT whether it can write, and, if it is one of three, has a leader, has caught up, and
+// shares its name with no other.
 func Check(ctx context.Context, addr string, secrets []string) error {
 	conn, err := nats.Connect("nats://"+addr, nats.NoReconnect(), nats.SkipHostLookup(),
 		nats.SetCustomDialer(storetls.Dialer{Context: ctx, Secrets: secrets}))

@@ -15,21 +15,28 @@ import (
 
 // logger takes the server's log. Strangers can cause warnings and errors, so their rate is limited.
 type logger struct {
-	log     *zap.Logger
-	fail    func(error)
-	limit   *rate.Limiter
-	omitted atomic.Int64
-	dials   loglimit.Limiter // about nodes that cannot be reached
+	log          *zap.Logger
+	fail         func(error)
+	noteNamesake func()
+	limit        *rate.Limiter
+	omitted      atomic.Int64
+	dials        loglimit.Limiter // about nodes that cannot be reached
 }
 
-func newLogger(log *zap.Logger, fail func(error)) *logger {
-	return &logger{log: log, fail: fail, limit: rate.NewLimiter(2, 100), dials: loglimit.Limiter{Every: 10 * time.Second}}
+func newLogger(log *zap.Logger, fail func(error), noteNamesake func()) *logger {
+	return &logger{log: log, fail: fail, noteNamesake: noteNamesake, limit: rate.NewLimiter(2, 100), dials: loglimit.Limiter{Every: 10 * time.Second}}
 }
 
 // failedDial begins the error that the server logs for each attempt to reach another node, several times a second.
 const failedDial = "Error trying to connect to route"
 
+// duplicateName is in the error that the server logs when a node with its own name connects. It reports that in no other way.
+const duplicateName = "Remote server has a duplicate name"
+
 func (l *logger) Errorf(format string, args ...any) {
+	if strings.Contains(format, duplicateName) {
+		l.noteNamesake()
+	}
 	if !strings.HasPrefix(format, failedDial) {
 		l.write(zap.ErrorLevel, format, args)
 		return

@@ -16,7 +16,7 @@ func TestAbsentNodeCausesAFewWarnings(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		core, lines := observer.New(zap.InfoLevel)
-		l := newLogger(zap.New(core), nil)
+		l := newLogger(zap.New(core), nil, nil)
 		for attempt := range 100 {
 			l.Errorf("Error trying to connect to route (attempt %v): %v", attempt, errors.New("connection refused"))
 			time.Sleep(250 * time.Millisecond)

@@ -11,6 +11,7 @@ var (
 	damagedDesc  = prometheus.NewDesc("halley_store_damaged", "1 if this node has found damage in its files.", nil, nil)
 	diskDesc     = prometheus.NewDesc("halley_store_disk_bytes", "Size of the file system that holds the directory.", nil, nil)
 	diskFreeDesc = prometheus.NewDesc("halley_store_disk_free_bytes", "Free space in the file system that holds the directory.", nil, nil)
+	droppedDesc  = prometheus.NewDesc("halley_store_appends_dropped_total", "Requests for appends that a full queue has dropped. Comets repeat them.", nil, nil)
 )
 
 // CheckHealth is [Check] for an engine in this process.
@@ -19,7 +20,7 @@ func (e *Engine) CheckHealth() error {
 	if s == nil {
 		return errNotRunning
 	}
-	if fault := faultOf(s); fault != "" {
+	if fault := e.healthOf(s); fault != "" {
 		return errors.New(fault)
 	}
 	return nil
@@ -27,7 +28,7 @@ func (e *Engine) CheckHealth() error {
 
 // Describe implements [prometheus.Collector].
 func (e *Engine) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{readyDesc, damagedDesc, diskDesc, diskFreeDesc} {
+	for _, desc := range []*prometheus.Desc{readyDesc, damagedDesc, diskDesc, diskFreeDesc, droppedDesc} {
 		out <- desc
 	}
 }
@@ -36,6 +37,7 @@ func (e *Engine) Describe(out chan<- *prometheus.Desc) {
 func (e *Engine) Collect(out chan<- prometheus.Metric) {
 	out <- boolGauge(readyDesc, e.CheckHealth() == nil)
 	out <- boolGauge(damagedDesc, e.Damaged())
+	out <- prometheus.MustNewConstMetric(droppedDesc, prometheus.CounterValue, float64(e.droppedAppends.Load()))
 	if size, free, err := measureDisk(e.cfg.Dir); err == nil {
 		out <- prometheus.MustNewConstMetric(diskDesc, prometheus.GaugeValue, size)
 		out <- prometheus.MustNewConstMetric(diskFreeDesc, prometheus.GaugeValue, free)

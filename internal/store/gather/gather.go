@@ -45,6 +45,9 @@ type Queue[C Call] struct {
 	Write func(group []C) (answer func())
 	// Limit is the most that a group of several calls has.
 	Limit Size
+	// MaxWaitingBytes limits the calls that wait, unless it is 0. A full queue drops its oldest calls without an answer, because
+	// their callers are the most likely to have given up. The newest call always stays, whatever its size.
+	MaxWaitingBytes int
 	// MayOverlap lets each of a few messages begin its own write. A crowd has one write at a time in any case.
 	MayOverlap bool
 
@@ -61,11 +64,16 @@ type Queue[C Call] struct {
 	complete chan struct{} // nil unless a writer waits for them
 }
 
-// Add queues a call.
-func (q *Queue[C]) Add(c C) {
+// Add queues a call, and returns how many others it has dropped to make room.
+func (q *Queue[C]) Add(c C) (dropped int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting, q.size = append(q.waiting, c), q.size.Plus(c.Size())
+	for ; q.MaxWaitingBytes > 0 && q.size.Bytes > q.MaxWaitingBytes && dropped < len(q.waiting)-1; dropped++ {
+		oldest := q.waiting[dropped].Size()
+		q.size = Size{q.size.Messages - oldest.Messages, q.size.Bytes - oldest.Bytes}
+	}
+	q.waiting = slices.Delete(q.waiting, 0, dropped)
 	switch {
 	case q.complete != nil && q.isCompleteLocked():
 		close(q.complete)
@@ -74,6 +82,7 @@ func (q *Queue[C]) Add(c C) {
 		q.writers++
 		go q.run()
 	}
+	return dropped
 }
 
 func (q *Queue[C]) isCrowdedLocked() bool { return q.underWay.messages+q.size.Messages >= crowd }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -12,12 +13,12 @@ import (
 func TestMain(m *testing.M) { testenv.Main(m) }
 
 type call struct {
-	messages    int
-	isAbandoned bool
-	done        chan struct{}
+	messages, bytes int
+	isAbandoned     bool
+	done            chan struct{}
 }
 
-func (c *call) Size() Size        { return Size{Messages: c.messages} }
+func (c *call) Size() Size        { return Size{Messages: c.messages, Bytes: c.bytes} }
 func (c *call) IsAbandoned() bool { return c.isAbandoned }
 
 // disk takes a fixed time for each write.
@@ -137,11 +138,47 @@ func TestGroupsKeepToTheLimitAndDropAbandonedCalls(t *testing.T) {
 		go d.write(1)
 		time.Sleep(time.Nanosecond)
 		for i, messages := range []int{50, 1, 50, 150} {
-			d.Add(&call{messages, i == 1, make(chan struct{})})
+			d.Add(&call{messages: messages, isAbandoned: i == 1, done: make(chan struct{})})
 		}
 		d.write(1)
 		if want := []int{1, 2, 1, 1}; !slices.Equal(d.groups, want) {
 			t.Errorf("got the groups %v, want %v", d.groups, want)
 		}
 	})
+}
+
+func TestFullQueueDropsItsOldestCalls(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ sizes, written []int }{
+		"up to the limit":           {[]int{30, 31, 39}, []int{30, 31, 39}},
+		"beyond the limit":          {[]int{30, 31, 39, 32, 1}, []int{39, 32, 1}},
+		"one call beyond the limit": {[]int{30, 500}, []int{500}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				d := newDisk(time.Second)
+				d.MaxWaitingBytes = 100
+				go d.write(1)
+				synctest.Wait()
+				var calls []*call
+				dropped := 0
+				for _, size := range c.sizes {
+					next := &call{messages: 1, bytes: size, done: make(chan struct{})}
+					calls, dropped = append(calls, next), dropped+d.Add(next)
+				}
+				time.Sleep(time.Minute)
+				var written []int
+				for _, queued := range calls {
+					select {
+					case <-queued.done:
+						written = append(written, queued.bytes)
+					default:
+					}
+				}
+				if want := len(c.sizes) - len(c.written); !slices.Equal(written, c.written) || dropped != want {
+					t.Errorf("got %v written and %d dropped, want %v and %d", written, dropped, c.written, want)
+				}
+			})
+		})
+	}
 }
