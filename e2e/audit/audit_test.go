@@ -62,7 +62,7 @@ func audit(t *testing.T, seed uint64, cometds []string, events story) {
 		proc.KeepsInterfaces(t)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	// An unpacked log gets packs too if it is moved, or if messages are erased from it.
+	// An unpacked log gets packs too if it is moved or restored, or if its only node starts again.
 	isUnpacked := seed%4 >= 2
 	s, l := newSite(t, events.storeNodes, isUnpacked), newLedger(t, seed)
 	devices := newDevices(s, l, random, cometds, withBrowser)

@@ -162,11 +162,9 @@ func delaySyncs(t *testing.T, n *node, folder string) {
 
 func TestNothingPrecedesTheSyncOfOneNode(t *testing.T) {
 	t.Parallel()
-	cloud.ForEachLogKind(t, func(t *testing.T, kind cloud.LogKind) {
-		nodes, s := startStore(t, 1, kind)
-		delaySyncs(t, nodes[0], logFolder)
-		checkNothingPrecedesTheSync(t, s, kind)
-	})
+	nodes, s := startStore(t, 1, cloud.Packed) // The restart with slow syncs would pack any other log.
+	delaySyncs(t, nodes[0], logFolder)
+	checkNothingPrecedesTheSync(t, s, cloud.Packed)
 }
 
 func TestKillWithinAListLosesAndDoublesNothing(t *testing.T) {
@@ -176,9 +174,9 @@ func TestKillWithinAListLosesAndDoublesNothing(t *testing.T) {
 		messages, write int // strace counts the writes of each thread
 		isBatch         bool
 	}{
-		"in a batch of single records": {cloud.Unpacked, 200, 5, true},
-		"in a batch of packs":          {cloud.Packed, natslog.MaxBatchRecords, 2, true},
-		"between two packs":            {cloud.Packed, (natslog.MinBatchAlone - 1) * pack.Stride, 2, false},
+		"in the first packs of an older log": {cloud.Unpacked, natslog.MaxBatchRecords, 2, true},
+		"in a batch of packs":                {cloud.Packed, natslog.MaxBatchRecords, 2, true},
+		"between two packs":                  {cloud.Packed, (natslog.MinBatchAlone - 1) * pack.Stride, 2, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

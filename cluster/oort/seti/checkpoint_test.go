@@ -205,8 +205,8 @@ func TestSubscribeDoesNotWaitForALostAnswer(t *testing.T) {
 	})
 }
 
-// A comet drops its answer while it has no link from this one. If it is of release 0.10.0, the list that follows the link's
-// subscription may be a second late, so the ping's repetition must not depend on that list.
+// A comet drops its answer while it has no link from this one. The list that follows the link's
+// subscription may be late, so the ping's repetition must not depend on that list.
 func TestPingIsRepeatedWhenTheLinkHasJoined(t *testing.T) {
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
