@@ -112,8 +112,8 @@ var ErrDeleted = errors.New("the message was deleted")
 // Publish publishes data on the channel, at this comet and at the others of its cloud. No policy or authorizer is
 // asked, but listeners and extensions see the message and may delete it ([ErrDeleted]). The data is a [bayeux.RawJSON],
 // a [Payload], or anything that encoding/json can encode. The argument from is the sending session, and may be nil. If
-// it is not, listeners see it as Message.From, and [Channel.SetBroadcastToPublisher] applies to it. Publishing to a
-// pattern is an error.
+// it is not, listeners see it as Message.From, and [Channel.SetBroadcastToPublisher] applies to it. Its user (see
+// [IdentityPolicy]) is also the author of a durable message, which only an erasure sees. Publishing to a pattern is an error.
 //
 // When Publish returns, the message is in the queue of every subscriber at this comet. Service
 // channels have no subscribers: only listeners at this comet get the message. Messages below /oort/ and /seti/

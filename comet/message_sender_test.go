@@ -2,11 +2,14 @@ package comet_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/store/pack"
 )
 
 // joinAsking begins a session that asks for senders.
@@ -95,5 +98,47 @@ func TestSenderStaysInHistory(t *testing.T) {
 		var page struct{ Messages []struct{ User string } }
 		w.must(json.Unmarshal([]byte(u.last(bayeux.MetaHistory).ExtField("halley.history")), &page))
 		w.equal("the page", page.Messages, `[{A"nn} {}]`)
+	})
+}
+
+// attributeLogins allows everything, and takes a session's user from its attribute.
+type attributeLogins struct{ comet.DefaultPolicy }
+
+func (attributeLogins) Identify(s *comet.Session) (string, time.Time) {
+	user, _ := s.Attribute("user").(string)
+	return user, time.Time{}
+}
+
+func TestAuthorIsStoredAndNotShown(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet(func(c *comet.Config) { c.BroadcastToPublisher = false })
+		r.SetPolicy(attributeLogins{})
+		r.AddExtension(annOnOdd)
+		reader, bob, anonymous := w.user().joinAsking(w.comet(), socket), w.user().join(r, socket, "/d/a"), w.user().join(r, socket)
+		reader.subscribe("/d/a")
+		session, local := r.Session(bob.id), r.NewLocalSession()
+		session.SetAttribute("user", "bob")
+		w.must(local.Handshake(""))
+		local.Session().SetAttribute("user", "bob")
+		channel, err := r.Channel("/d/a")
+		w.must(err)
+		w.settle()
+
+		bob.send(`{"channel":"/d/a","clientId":"%","data":1}`) // with another sender
+		w.settle()
+		bob.send(`{"channel":"/d/a","clientId":"%","data":2}`)
+		w.settle()
+		w.must(channel.Publish(session, 4))
+		w.must(local.Publish("/d/a", 5))
+		anonymous.send(`{"channel":"/d/a","clientId":"%","data":6}`)
+		w.settle()
+
+		var isBobs []bool
+		for _, record := range w.log.Records() {
+			isBobs = append(isBobs, strings.HasSuffix(record.Origin, pack.AuthorMark("bob")))
+		}
+		w.equal("which records have Bob's mark", isBobs, "[true true true true false]")
+		w.equal("what a reader is told", reader.senders(), `[1:"A\"nn" 2: 4: 5: 6:]`)
+		w.equal("what Bob gets back", bob.got, "[5 6]")
 	})
 }

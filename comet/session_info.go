@@ -12,6 +12,7 @@ import (
 const sessionExt = bayeux.ExtSession
 
 // IdentityPolicy is a [SecurityPolicy] that knows whose a session is. Clients that ask for halley.session are told.
+// A session's durable messages are stored with a hash of its user, by which comet store-erase finds them.
 type IdentityPolicy interface {
 	SecurityPolicy
 	// Identify returns the user of a session, and when the policy will end it. Either may be zero.

@@ -23,7 +23,8 @@ type Record struct {
 	Channel string
 	// Message is the Bayeux message as subscribers get it: a JSON object. Nobody changes these bytes.
 	Message []byte
-	// Origin tells the publisher's comet that the message is its own: at most 64 printable ASCII characters, or none.
+	// Origin tells the publisher's comet that the message is its own, and tells an erasure whose message it is if User does not.
+	// It has at most 64 printable ASCII characters, or none. No client may see it.
 	Origin string
 	// User is who published the message, if a comet has verified that. A store must keep it apart from Message, which
 	// publishers write.
