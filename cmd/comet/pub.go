@@ -28,13 +28,18 @@ func pubCommand(stdin io.Reader) cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			p := pubSettings{stdin: stdin}
 			p.flags = declareToolFlags(s, "How long publishing may take. For lines, how long to wait for a reply, and to retry in an outage.")
-			var user string
+			var user, sender string
 			s.Bool(&p.throughAPI, "api", "Publish through the HTTP API with HALLEY_API_TOKEN, as a backend does, regardless of the rules.").NoEnv()
 			s.String(&user, "user", "NAME", "Send the message only to this user's sessions, through the HTTP API.").NoEnv()
+			s.String(&sender, "sender", "NAME", "Publish in this user's name, through the HTTP API.").NoEnv()
 			p.caller.declare(s)
 			return cli.Action{Check: p.flags.check, Run: func(ctx context.Context, call cli.Call) error {
 				if s.IsGiven("user") { // even if empty: a private message must not go to everybody
 					p.user = &user
+					p.throughAPI = true
+				}
+				if s.IsGiven("sender") { // even if empty: the API refuses that, whereas no erasure would find the message
+					p.caller.sender = &sender
 					p.throughAPI = true
 				}
 				p.caller.client = &p.flags.client

@@ -29,6 +29,7 @@ type apiCaller struct {
 	token   string
 	client  *clientFlags
 	timeout time.Duration
+	sender  *string // in whose name it publishes, or nil
 
 	// set by prepare
 	root      string
@@ -73,6 +74,9 @@ func (c *apiCaller) publish(ctx context.Context, user *string, channel string, d
 	body := `{"channel":` + bayeux.String(channel) + `,"data":` + data + `}`
 	if user != nil {
 		body = body.With("user", bayeux.String(*user))
+	}
+	if c.sender != nil {
+		body = body.With("sender", bayeux.String(*c.sender))
 	}
 	_, err := c.call(ctx, http.MethodPost, "publish", string(body), idempotencyKey)
 	return err

@@ -210,6 +210,9 @@ components:
         user:
           oneOf: [{type: string, minLength: 1}, {type: integer}]
           description: Deliver the message only to this user's sessions, whether or not they are subscribed. The message is delivered at most once and is never stored, so the channel must not be durable.
+        sender:
+          oneOf: [{type: string, minLength: 1, maxLength: 1024}, {type: integer}]
+          description: The user in whose name the message is published. Subscribers and the history show this name, and `comet store-erase --user` finds the message by it. It cannot be combined with `user`.
     Result:
       type: object
       additionalProperties: false
@@ -223,7 +226,7 @@ components:
         time: {type: string, format: date-time}
         channel: {type: string}
         data: {}
-        user: {type: string, description: "The name of the publisher, if the channel's rule has `sender: true`."}
+        user: {type: string, description: "The name of the publisher, if the channel's rule has `sender: true`, or the backend has named a `sender`."}
     User:
       type: object
       required: [count, sessions, missing]

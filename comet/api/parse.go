@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
 )
 
@@ -24,6 +25,7 @@ const (
 type publication struct {
 	*bayeux.Message        // as subscribers get it
 	user            string // empty: for all subscribers
+	sender          string // the user in whose name the backend publishes, or empty
 }
 
 // parsePublish reads the body of a publish: one message, or a list.
@@ -44,7 +46,7 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	all = make([]publication, len(messages))
 	for i := range messages {
 		all[i].Message = &messages[i]
-		f = all[i].readUser()
+		f = all[i].readNames()
 		if f == nil {
 			f = all[i].check()
 		}
@@ -82,22 +84,32 @@ func userOf(value bayeux.RawJSON) string {
 	return value.Text()
 }
 
-// readUser also refuses unknown fields and an empty user: either would send a private message to all subscribers.
-func (p *publication) readUser() (f *failure) {
+// readNames reads the user and the sender. It refuses unknown fields and empty names, which would send a private message to all
+// subscribers, or store a message that an erasure cannot find.
+func (p *publication) readNames() (f *failure) {
 	if len(p.Raw) == len(`{"channel":"","data":}`)+len(p.Channel)+len(p.Data) && p.Channel != "" && p.Data != "" {
 		return nil // no room for another field
 	}
-	p.Raw.Members(func(name string, value bayeux.RawJSON) {
-		switch {
-		case name == "channel", name == "data":
-		case name != "user":
-			f = badRequest("unknown field %.64q; there are channel, data and user", name)
-		case p.user != "" || userOf(value) == "":
-			f = badRequest("user must be one string that is not empty, or an integer")
+	readName := func(field string, value bayeux.RawJSON, name *string) {
+		if *name != "" || userOf(value) == "" {
+			f = badRequest("%s must be one string that is not empty, or an integer", field)
+		}
+		*name = userOf(value)
+	}
+	p.Raw.Members(func(field string, value bayeux.RawJSON) {
+		switch field {
+		case "channel", "data":
+		case "user":
+			readName(field, value, &p.user)
+		case "sender":
+			readName(field, value, &p.sender)
 		default:
-			p.user = userOf(value)
+			f = badRequest("unknown field %.64q; there are channel, data, user and sender", field)
 		}
 	})
+	if p.sender != "" {
+		p.Set("sender", "") // It travels beside the text, as a client's does.
+	}
 	return f
 }
 
@@ -113,6 +125,10 @@ func (p *publication) check() *failure {
 		return newFailure(http.StatusBadRequest, code, "%q is reserved for the protocol and the comets", name)
 	case p.user == "" && bayeux.KindOf(name) == bayeux.Service:
 		return newFailure(http.StatusBadRequest, code, "%q has no subscribers; name a user", name)
+	case p.user != "" && p.sender != "":
+		return badRequest("a message to one user cannot have a sender")
+	case len(p.sender) > seti.MaxUser:
+		return badRequest("sender is longer than %d bytes", seti.MaxUser)
 	case p.Data == "":
 		return badRequest("data is missing")
 	case tooDeep(p.Data):

@@ -55,6 +55,9 @@ func TestBadMessageStopsTheWholeList(t *testing.T) {
 			message("/a", `1,"user":1.5`):                             "bad_request",
 			message("/a", `1,"user":"ann","user":"bob"`):              "bad_request",
 			message("/a", `1,"user":"`+strings.Repeat("x", 1025)+`"`): "bad_request",
+			message("/a", `1,"sender":""`):                            "bad_request",
+			message("/a", `1,"sender":"ann","sender":"bob"`):          "bad_request",
+			message("/a", `1,"sender":"ann","user":"bob"`):            "bad_request",
 			message("/kept/a", `1,"user":"ann"`):                      "durable_user",
 		} {
 			f.want(f.call("POST", "publish", body), 400, `{"error":"`+code+`"}`)
@@ -238,6 +241,33 @@ func TestBadJSONIsRefusedWithItsPlace(t *testing.T) {
 			if got := f.call("POST", "publish", body); got.status != 400 || !strings.Contains(got.body, place) {
 				t.Errorf("%q: %v", body, got)
 			}
+		}
+	})
+}
+
+func TestPublishNamesTheSender(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t)
+		other := f.session("", "/a")
+		asking := f.bayeux(`{"channel":"/meta/handshake","ext":{"halley.session":{}}}`)[0].ClientID
+		f.poll(asking)
+		f.bayeux(`{"channel":"/meta/subscribe","clientId":"` + asking + `","subscription":"/a"}`)
+		f.want(f.call("POST", "publish", message("/a", `1,"sender":"ann"`)), 200, `{}`)
+		f.want(f.call("POST", "publish", message("/a", `1,"sender":"`+strings.Repeat("x", 1025)+`"`)), 400, `{"error":"bad_request"}`)
+		f.received(asking, message("/a", `1,"ext":{"halley.user":"ann"}`))
+		f.received(other, message("/a", "1"))
+
+		// Only the third request repeats an earlier one.
+		for _, sender := range []string{`"ann"`, "42", `"ann"`} {
+			f.call("POST", "publish", list(message("/kept/a", `1,"sender":`+sender), message("/kept/a", "2")), "Idempotency-Key: k")
+		}
+		var got []string
+		for _, r := range f.kept.Records() {
+			got = append(got, r.User+string(r.Message))
+		}
+		if want := []string{"ann" + message("/kept/a", "1"), message("/kept/a", "2"), "42" + message("/kept/a", "1")}; !slices.Equal(got, want) {
+			t.Errorf("the store has %q, want %q", got, want)
 		}
 	})
 }

@@ -30,8 +30,9 @@ logins: dict[str, str] = {}  # the user of each cookie
 Answer = tuple[int, dict[str, Any]]
 
 
-def delete_by_api(path: str) -> None:
-    request = Request(f"{BALANCER}/halley/v1/{path}", headers={"Authorization": f"Bearer {API_TOKEN}"}, method="DELETE")
+def call_api(method: str, path: str, content: dict[str, Any] | None = None) -> None:
+    body = json.dumps(content).encode() if content else None
+    request = Request(f"{BALANCER}/halley/v1/{path}", body, {"Authorization": f"Bearer {API_TOKEN}"}, method=method)
     build_opener(ProxyHandler({})).open(request, timeout=10).close()
 
 
@@ -46,7 +47,13 @@ def answer_comet(kind: str, data: dict[str, Any]) -> Answer:
             if user not in TEAMS.get(team, ()):
                 return 200, {"error": "members only"}
             TEAMS[team].discard(member)  # first, so that the member cannot subscribe again
-            delete_by_api(f"users/{quote(member, safe='')}/subscriptions?channel={team}")
+            call_api("DELETE", f"users/{quote(member, safe='')}/subscriptions?channel={team}")
+            return 200, {"data": None}
+        case "call", {"user": user, "channel": "/service/roll", "data": {"room": str(room)}}:
+            if not re.fullmatch(r"/rooms/\w{1,100}", room, re.ASCII) and user not in TEAMS.get(room, ()):
+                return 200, {"error": "members only"}
+            # With the sender, pages show whose message this is, and an erasure of the user finds it.
+            call_api("POST", "publish", {"channel": room, "data": f"rolls a {secrets.randbelow(6) + 1}", "sender": user})
             return 200, {"data": None}
     return 400, {"error": "invalid message"}
 
@@ -109,7 +116,7 @@ class Handler(SimpleHTTPRequestHandler):
         if user := logins.pop(self.cookie(), None):
             # The user's tabs handshake again, and those with this cookie are refused. If this fails, expires_in ends them.
             try:
-                delete_by_api(f"users/{user}?reconnect=true")
+                call_api("DELETE", f"users/{user}?reconnect=true")
             except OSError as error:
                 self.log_error("the API has failed: %s", error)
         self.go_home("login=; Max-Age=0")

@@ -3,4 +3,4 @@ rules-file: rules.yaml
 durable-channels: [/rooms/*, /teams/*]
 presence-channels: [/rooms/*, /teams/*]
 backend-cookie: login
-backend-channels: [/service/remove]
+backend-channels: [/service/remove, /service/roll]

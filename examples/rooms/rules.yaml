@@ -12,3 +12,7 @@ rules:
   - channel: /service/remove
     allow: [publish]
     who: authenticated
+  - channel: /service/roll
+    allow: [publish]
+    who: authenticated
+    limit: {messages: 10, bytes: 20000, per: 20s}  # the rooms' limits do not apply to the API

@@ -74,7 +74,8 @@ function enterRoom(client) {
         const text = element('text').value;
         element('text').value = '';
         note('');
-        client.publish(room, text).catch((error) => {
+        const sending = text === '/roll' ? client.call('roll', {room}) : client.publish(room, text);
+        sending.catch((error) => {
             element('text').value ||= text;
             showFailure(error);
         });
