@@ -303,3 +303,19 @@ func TestPairs(t *testing.T) {
 		})
 	}
 }
+
+func TestFlagIsNeverAValue(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{ // Nothing is wanted if the line is to be refused.
+		"--listen --reuse": "", "--listen --most=1": "", "--listen --unknown": "", "--listen --": "", "--listen --listen a": "", "--listen a --listen --reuse": "",
+		"--listen=--reuse": "--reuse", "--listen -": "-", "--listen -1001": "-1001", "--reuse --listen a=b": "a=b",
+	} {
+		var f fixture
+		status, _, errs := f.run(t.Context(), nil, strings.Fields(line)...)
+		if want == "" && (status != ExitUsage || !strings.Contains(errs, "--listen: needs a value")) {
+			t.Errorf("%s: got the status %d and %q, want a missing value", line, status, errs)
+		} else if want != "" && (status != ExitDone || f.listen != want) {
+			t.Errorf("%s: got %q, the status %d and %q, want %q", line, f.listen, status, errs, want)
+		}
+	}
+}
