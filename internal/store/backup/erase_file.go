@@ -13,6 +13,8 @@ type Erased struct {
 	FilesVerified bool `json:"files_verified"`
 	// DamagedRemoved says that the files were removed which a node had set aside as damaged.
 	DamagedRemoved bool `json:"damaged_removed"`
+	// Unmatched is for the command to fill in, with [Selection.Unmatched] of all that it has searched.
+	Unmatched []string `json:"unmatched"`
 }
 
 // EraseInFile replaces a backup by one without the selected messages, unless it has none. With dryRun, it only counts them.

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// UserHeader has the sender of a message that is a record of its own.
-const UserHeader = "Halley-User"
-
-// UserOf returns the sender in a record's header as it is stored, or nothing.
-func UserOf(header []byte) string { return Unescape(Message{stored: string(header)}.Field(UserHeader)) }
+// These fields of the header have the sender and the origin of a message that is a record of its own.
+const (
+	UserHeader   = "Halley-User"
+	OriginHeader = "Halley-Origin"
+)
 
 // ChannelOf returns the channel of a subject without the log's prefix.
 func ChannelOf(subject string) string { return "/" + Unescape(strings.ReplaceAll(subject, ".", "/")) }
