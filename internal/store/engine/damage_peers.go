@@ -49,6 +49,11 @@ func (e *Engine) checkCanCopyFromPeers(ctx context.Context, conn *nats.Conn) err
 	if earlier, _ := fs.Glob(os.DirFS(e.cfg.Dir), damagedDir+"/*/"+natsDir); len(earlier) > 0 {
 		return fmt.Errorf("this node was damaged before: check its disk, and remove %s", filepath.Join(e.cfg.Dir, damagedDir))
 	}
+	return e.checkPeers(ctx, conn)
+}
+
+// checkPeers fails unless both other nodes are healthy.
+func (e *Engine) checkPeers(ctx context.Context, conn *nats.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*checkPeriod)
 	defer cancel()
 	for _, entry := range e.cfg.Nodes {

@@ -1,4 +1,4 @@
-// Package logfiles reads, checks and mends the files in which NATS keeps a stream, and writes them for a restore.
+// Package logfiles reads, checks, mends and overwrites the files in which NATS keeps a stream, and writes them for a restore.
 //
 // NATS itself steps over a record whose checksum is wrong, cuts a file at such a record when it recovers, and holds up
 // appends while it searches for a subject. Here there is one rule: records are read in order, each is checked, and no
@@ -19,7 +19,7 @@
 // That is NATS's own format. The tests of package jetstream fail if a new version of NATS changes it.
 //
 // The file halley-extent says how far the log has reached, since the blocks cannot show that their first or last ones
-// are gone. The file halley-blanking exists while expired records are overwritten.
+// are gone. The file halley-blanking exists while expired records are overwritten, and halley-erasing during an erasure.
 //
 // # Flaws and holes
 //
@@ -35,6 +35,6 @@
 //
 // # Goroutines and locks
 //
-// There are no goroutines. A [Log] may be used by many, while NATS writes; only Mend, FinishMetaWrite and LiftMaxAge
-// need NATS stopped. Locks are leaves, except for that of an overwrite.
+// There are no goroutines. A [Log] may be used by many, while NATS writes; a method says so if it
+// needs NATS stopped. Only one goroutine may erase. Locks are leaves, except for that of an overwrite.
 package logfiles

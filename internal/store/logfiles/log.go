@@ -21,6 +21,8 @@ type Log struct {
 	extent      extentFile
 	scanned     atomic.Pointer[blocks]
 
+	hasLostSubjects bool // NATS's index has the subjects of erased records; only the goroutine that erases uses it
+
 	blanking   sync.Mutex // held while expired records are overwritten; it precedes mu
 	mu         sync.Mutex // held during a scan
 	scrubbed   int        // the number of the block that Scrub has read last; guarded by mu

@@ -79,3 +79,8 @@ func WriteFile(path string, data []byte) error {
 	}
 	return errors.Join(os.Rename(temporary, path), syncPath(dir))
 }
+
+// RemoveAll removes a file or a folder so that a power failure does not bring it back.
+func RemoveAll(path string) error {
+	return errors.Join(os.RemoveAll(path), syncPath(filepath.Dir(path)))
+}

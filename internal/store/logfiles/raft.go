@@ -1,6 +1,8 @@
 package logfiles
 
 import (
+	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,13 +12,16 @@ import (
 // CheckRaftGroup looks for damaged bytes in the log and the snapshots of a Raft group, while NATS is stopped. At such
 // bytes, NATS would forget what the node has confirmed, or not start. Entries that are merely missing, it gets from the leader.
 func CheckRaftGroup(dir string) ([]Flaw, error) {
-	flaws, err := Open(dir, true).Check()
+	log := Open(dir, true)
+	if err := log.FinishBlanking(); err != nil {
+		return nil, err
+	}
+	flaws, err := log.Check()
 	if err != nil {
 		return nil, err
 	}
 	flaws = slices.DeleteFunc(flaws, func(f Flaw) bool { return f.kind != damagedBytes })
-	snapshots, _ := fs.Glob(os.DirFS(dir), "snapshots/snap.*[0-9]") // fails only for a bad pattern
-	for _, name := range snapshots {
+	for _, name := range listSnapshots(dir) {
 		path := filepath.Join(dir, name)
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -27,4 +32,32 @@ func CheckRaftGroup(dir string) ([]Flaw, error) {
 		}
 	}
 	return flaws, nil
+}
+
+func listSnapshots(dir string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), "snapshots/snap.*[0-9]") // fails only for a bad pattern
+	return names
+}
+
+// HasRaftEntries reports whether the files of a Raft group have an entry up to an index, also one that NATS has dropped.
+func HasRaftEntries(dir string, upTo uint64) (bool, error) {
+	all, err := Open(dir, true).scan(noBlock)
+	oldest := all.oldest()
+	return oldest != nil && oldest.chunks[0].first <= upTo, err
+}
+
+// BlankRaftEntries overwrites the entries that a Raft group's snapshot has replaced, and fails unless that reaches an index. NATS must be
+// stopped, and takes a snapshot when it stops.
+func BlankRaftEntries(dir string, upTo uint64) error {
+	var newest uint64
+	for _, name := range listSnapshots(dir) {
+		var term, index uint64
+		_, _ = fmt.Sscanf(name, "snapshots/snap.%d.%d", &term, &index) // Any other name counts as 0.
+		newest = max(newest, index)
+	}
+	if newest < upTo {
+		return fmt.Errorf("%s has no snapshot of its entries up to %d", dir, upTo)
+	}
+	log := Open(dir, true)
+	return cmp.Or(log.removeTemporaryFiles(), log.BlankBefore(newest+1))
 }
