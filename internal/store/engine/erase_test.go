@@ -9,35 +9,47 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/readwire"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
-func TestSweepFailsWhileAFormerLogMayHaveFiles(t *testing.T) {
+func TestErasureWaitsWhileANodeIsBehindOrHasAFormerLog(t *testing.T) {
 	t.Parallel()
-	cfg, present := stoppedNodeWith(t, "first"), readwire.Sweep{Stream: defaultLog.Stream}
+	cfg, present := stoppedNodeWith(t, "first"), natslog.Erasure{Stream: defaultLog.Stream, First: 101, UpTo: 101}
 	e, _ := mustStart(t, cfg)
 	for _, c := range []struct {
-		request      readwire.Sweep
+		request      natslog.Erasure
 		folder, want string
 	}{
-		{readwire.Sweep{Stream: "halley-other"}, "other", "does not have the present log"},
-		{readwire.Sweep{Stream: present.Stream, RaftGroup: "S-R3F-later"}, "other", "does not have the present log"},
+		{natslog.Erasure{Stream: "halley-other"}, "other", errBehind.Error()},
+		{natslog.Erasure{Stream: present.Stream, First: 101, UpTo: 102}, "other", errBehind.Error()},
+		{natslog.Erasure{Stream: present.Stream, First: 102, UpTo: 101}, "other", errBehind.Error()},
 		{present, streamsDir + "/." + present.Stream, "of a deleted stream"},
 		{present, raftDir + "/S-R3F-former", "of a deleted stream"},
 		{present, raftDir + "/" + metaGroup, ""},
 	} {
 		folder := filepath.Join(cfg.Dir, c.folder)
-		request, _ := json.Marshal(c.request)
 		if err := os.MkdirAll(folder, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if got := e.sweep(e.serving.Load(), newLogSet(cfg), request).Fault; !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		got := faultText(e.prepareErasure(e.serving.Load(), newLogSet(cfg), &erasure{Erasure: c.request}))
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got the fault %q", c, got)
 		}
 		if err := os.Remove(folder); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// That command takes a response without a fault for proof that no file has the messages.
+func TestCommandOfTheLastReleaseGetsAFault(t *testing.T) {
+	t.Parallel()
+	cfg := stoppedNodeWith(t, "first")
+	e, _ := mustStart(t, cfg)
+	if got := e.answerErasure(e.serving.Load(), newLogSet(cfg), []byte(`{"stream":"halley-default","first":101}`)); got.Fault == "" {
+		t.Errorf("got %+v, want a fault", got)
 	}
 }
 
