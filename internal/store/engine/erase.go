@@ -57,15 +57,14 @@ func (e *Engine) answerErasure(s *server.Server, logs *logSet, request []byte) n
 	switch last := e.lastErasure.Load(); {
 	case err != nil || q.ID == "":
 		err = cmp.Or(err, errors.New("it is newer than this command, so erase the messages with the node's own release"))
-	case last != nil && !last.hasEnded.Load():
+	case last != nil && !last.hasEnded.Load(): // The work for a command that was killed is finished first, too.
 	case last != nil && last.ID == q.ID && (last.result.Fault != "" || faultOf(s) == ""):
 		return last.result
 	case faultOf(s) != "": // The next node must not stop before this one has caught up.
 		err = errBehind
 	default:
 		job := &erasure{Erasure: q}
-		if err = e.prepareErasure(s, logs, job); err == nil {
-			e.lastErasure.Store(job)
+		if err = e.prepareErasure(s, logs, job); err == nil && e.lastErasure.CompareAndSwap(last, job) {
 			e.erasures <- job
 		}
 	}

@@ -59,5 +59,6 @@ func BlankRaftEntries(dir string, upTo uint64) error {
 		return fmt.Errorf("%s has no snapshot of its entries up to %d", dir, upTo)
 	}
 	log := Open(dir, true)
-	return cmp.Or(log.removeTemporaryFiles(), log.BlankBefore(newest+1))
+	// The sync keeps a power failure from bringing back the blocks that NATS has deleted.
+	return cmp.Or(log.removeTemporaryFiles(), log.BlankBefore(newest+1), syncPath(filepath.Join(dir, "msgs")))
 }
