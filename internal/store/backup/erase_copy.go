@@ -38,7 +38,7 @@ func (l *link) eraseByCopy(ctx context.Context, s Selection) (tally natslog.Tall
 		return tally, err
 	}
 	if !natslog.IsClosed(old.Config) {
-		if tally, _, err = l.countSelected(ctx, s); err != nil || tally.Messages == 0 {
+		if tally, err = l.countSelected(ctx, s); err != nil || tally.Messages == 0 {
 			return tally, cmp.Or(err, removeBackup(path)) // A command that was killed may have left that.
 		}
 	}
