@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/gather"
 	"github.com/halleycomet/halley/internal/store/pack"
@@ -18,6 +20,7 @@ type call struct {
 	size        gather.Size
 	isOversized bool        // NATS will probably refuse the only entry
 	isTaken     atomic.Bool // by a write, or by the caller who has given up before that
+	records     []*nats.Msg // what the write sends to a log without packs
 
 	done      chan struct{} // closed when the following are set
 	positions []uint64      // of the first entries; there is at least one unless err is set
