@@ -3,15 +3,23 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
 	"github.com/halleycomet/halley/internal/store/natslog"
+	"github.com/halleycomet/halley/internal/store/pack"
 	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/store/storetls"
 	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestErasureWaitsWhileANodeIsBehindOrHasAFormerLog(t *testing.T) {
@@ -77,5 +85,102 @@ func TestHalfOverwrittenRecordIsNoDamageAtTheStart(t *testing.T) {
 	}
 	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (readwire.Verified{Records: 1, End: 102}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestInterruptedErasureIsFinishedAtTheStart(t *testing.T) {
+	t.Parallel()
+	cfg := stoppedNodeWith(t, "secret", "kept")
+	path := storetest.FilesWith(cfg.Dir, "secret")[0]
+	whole, err := os.ReadFile(path)
+	// Block 9 cannot be read, so the erasure ends before it has removed its note.
+	obstacle := filepath.Join(filepath.Dir(path), "9.blk")
+	if err := cmp.Or(err, os.Mkdir(obstacle, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	_ = newLogSet(cfg).find(defaultLog.Stream).EraseRemaining([]int{1, 2, 9}, func(p pack.Place, _ pack.Entry) bool { return p == pack.PlaceOf(101, 0) })
+	erased, err := os.ReadFile(path)
+	cut := bytes.Index(whole, []byte("secret"))
+	if err := cmp.Or(err, os.Remove(obstacle), os.WriteFile(path, append(erased[:cut], whole[cut:]...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, stop := mustStart(t, cfg)
+	stop()
+	if _, err := os.Stat(filepath.Join(cfg.Dir, damagedDir)); err == nil || storetest.FilesWith(cfg.Dir, "secret") != nil {
+		t.Errorf("the node has found damage, or has the message in %q", storetest.FilesWith(cfg.Dir, "secret"))
+	}
+}
+
+// The command would go on to stop the next node.
+func TestErasureHasNotEndedUntilTheNodeHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	cfg, job := node(t, "a", three(t), "s"), &erasure{Erasure: natslog.Erasure{ID: "x"}}
+	e, _ := mustStart(t, cfg)
+	e.endErasure(job, nil)
+	e.lastErasure.Store(job)
+	if got := e.answerErasure(e.serving.Load(), newLogSet(cfg), []byte(`{"id":"x"}`)); got.HasEnded || got.Fault != errBehind.Error() {
+		t.Errorf("got %+v from a node without its peers, want the fault %q", got, errBehind)
+	}
+}
+
+func TestNodeDoesNotStopForAnErasureWithoutItsPeers(t *testing.T) {
+	t.Parallel()
+	cfg := node(t, "a", three(t), "s")
+	e, _ := mustStart(t, cfg)
+	elsewhere := newLogSet(stoppedNodeWith(t, "secret"))
+	job := &erasure{raftGroup: "group", log: elsewhere.find(defaultLog.Stream)}
+	job.Stream, job.First, job.UpTo, job.Selection.Channels = defaultLog.Stream, 101, 101, []string{"/a"}
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	conn := apiOf(t, e).Conn()
+	if _, err := conn.Subscribe(healthPrefix+storetls.ServerPrefix+"b", func(*nats.Msg) { giveUp() }); err != nil {
+		t.Fatal(err)
+	}
+	if e.eraseWhileServing(ctx, instance{server: e.serving.Load(), conn: conn}, elsewhere, job) || !strings.Contains(job.result.Fault, "node b is not healthy") {
+		t.Errorf("got %+v, want no restart, and a fault that names node b", job.result)
+	}
+}
+
+func TestErasureWithoutAMatchRemovesTheIndex(t *testing.T) {
+	t.Parallel()
+	cfg := stoppedNodeWith(t, "kept")
+	logs, index := newLogSet(cfg), filepath.Join(cfg.Dir, streamsDir, defaultLog.Stream, "msgs", "index.db")
+	job := &erasure{Erasure: natslog.Erasure{Stream: defaultLog.Stream}, log: logs.find(defaultLog.Stream)}
+	if err := os.WriteFile(index, []byte("an expired channel"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	(&Engine{cfg: cfg}).eraseWhileServing(t.Context(), instance{}, logs, job)
+	if _, err := os.Stat(index); err == nil || job.result.Fault != "" {
+		t.Errorf("the index is left, or there is the fault %q", job.result.Fault)
+	}
+}
+
+func TestLeaderStepsDownBeforeItStopsForAnErasure(t *testing.T) {
+	t.Parallel()
+	nodes := three(t)
+	var engines []*Engine
+	for _, name := range []string{"a", "b", "c"} {
+		e, _ := mustStart(t, node(t, name, nodes, "s"))
+		engines = append(engines, e)
+	}
+	leader := func() int {
+		return slices.IndexFunc(engines, func(e *Engine) bool {
+			return e.serving.Load().JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, defaultLog.Stream)
+		})
+	}
+	isHealthy := func() bool {
+		return !slices.ContainsFunc(engines, func(e *Engine) bool { return e.CheckHealth() != nil })
+	}
+	testenv.Until(t, storetest.Patience, "healthy nodes", isHealthy)
+	api, former := apiOf(t, engines[0]), -1
+	testenv.Until(t, storetest.Patience, "a log with a leader", func() bool {
+		_, err := api.CreateStream(t.Context(), defaultLog.NewStream(101))
+		former = leader()
+		return err == nil && former >= 0 && isHealthy()
+	})
+	e := engines[former]
+	err := e.handOver(t.Context(), instance{server: e.serving.Load(), conn: apiOf(t, e).Conn()}, defaultLog.Stream)
+	if err != nil || leader() == former {
+		t.Errorf("got %v and the leader %d, want another one than %d", err, leader(), former)
 	}
 }
