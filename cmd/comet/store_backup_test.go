@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -156,5 +158,16 @@ func TestInterruptedRestoreFails(t *testing.T) {
 	// On a slow machine, the restore may have ended.
 	if status := restore.stop(); (status == cli.ExitDone) != strings.Contains(restore.stdout.String(), "is restored") {
 		t.Errorf("got the status %d with %q and %q", status, restore.stdout, restore.stderr)
+	}
+}
+
+// This is not parallel, because signals belong to the whole process.
+func TestStoreCommandsOutliveTheirTerminal(t *testing.T) {
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, syscall.SIGHUP, syscall.SIGPIPE) // From here on they are not ignored.
+	defer signal.Stop(caught)
+	finish(t, "store-erase", written(t, "notes", "no backup"), "--user", "ann")
+	if hangUp, pipe := signal.Ignored(syscall.SIGHUP), signal.Ignored(syscall.SIGPIPE); !hangUp || !pipe {
+		t.Errorf("SIGHUP is ignored: %t, and SIGPIPE: %t, want both", hangUp, pipe)
 	}
 }
