@@ -78,7 +78,7 @@ func TestErasureByCopyKeepsPositionsAndSettings(t *testing.T) {
 	}
 	e.mustEndWith(append(e.kept, follower.Wait(t, 1)...))
 	got := e.info().Config
-	for _, key := range []string{natslog.ErasedKey, natslog.WishesKey} {
+	for _, key := range []string{natslog.ErasedKey, natslog.ErasedAtKey, natslog.WishesKey} {
 		want.Metadata[key] = got.Metadata[key]
 	}
 	if !reflect.DeepEqual(got, want) {

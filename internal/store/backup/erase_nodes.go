@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
+	"maps"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -124,6 +124,7 @@ func (l *link) askToErase(ctx context.Context, node string, q natslog.Erasure) (
 // moment may undo that, so it is read back.
 func (l *link) announceErasure(ctx context.Context, log stamp, upTo uint64) error {
 	l.progress("telling the comets", 0, 0)
+	note := noteOfErasure(upTo)
 	for round := range maxErasureRounds {
 		isAnnounced := false
 		err := l.persist(ctx, func(ctx context.Context) error {
@@ -137,17 +138,16 @@ func (l *link) announceErasure(ctx context.Context, log stamp, upTo uint64) erro
 			case !natslog.IsFresh(asked): // The update could otherwise open a log that another command has closed.
 				return errSilent
 			}
-			announced, _ := strconv.ParseUint(info.Config.Metadata[natslog.ErasedKey], 10, 64) // Usually there has been no erasure.
-			if isAnnounced = announced >= upTo; isAnnounced {
+			if isAnnounced = info.Config.Metadata[natslog.ErasedAtKey] == note[natslog.ErasedAtKey]; isAnnounced {
 				return nil
 			}
-			info.Config.Metadata[natslog.ErasedKey] = strconv.FormatUint(upTo, 10)
+			maps.Copy(info.Config.Metadata, note)
 			return natslog.Call(ctx, l.conn, "UPDATE", l.Stream, info.Config, nil)
 		})
 		if err != nil || (isAnnounced && round > 0) {
 			return err
 		}
-		if !l.address.IsTemporary { // A command that was killed may only just have announced it.
+		if !l.address.IsTemporary {
 			sleep.For(ctx, cacheTime)
 		}
 	}

@@ -173,7 +173,8 @@ func (e *Engine) handOver(ctx context.Context, n instance, stream string) error 
 	}
 }
 
-// eraseWhileStopped takes a time that does not depend on the size of the log.
+// eraseWhileStopped takes a time that does not depend on the size of the log. The next start does if NATS has to rebuild its index,
+// as it must after a change of the last record or of a subject.
 func (e *Engine) eraseWhileStopped(job *erasure) {
 	err := job.log.EraseRemaining(job.remaining, job.selector(job.Selection.NewMatcher())) // These messages have been counted.
 	if err == nil && job.raftGroup != "" {

@@ -77,6 +77,9 @@ func TestErasureInPacksKeepsTheIndex(t *testing.T) {
 	if _, err := os.Stat(l.indexPath()); err != nil || storetest.FilesWith(l.dir, "first") != nil {
 		t.Errorf("got %v, or the text is left", err)
 	}
+	if key := pack.KeyOf("first"); storetest.FilesWith(l.dir, string(key[:])) != nil {
+		t.Error("the key of an old message is left")
+	}
 }
 
 // A power failure can leave any sectors of the overwrite on the disk.

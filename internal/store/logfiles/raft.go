@@ -13,7 +13,7 @@ import (
 // bytes, NATS would forget what the node has confirmed, or not start. Entries that are merely missing, it gets from the leader.
 func CheckRaftGroup(dir string) ([]Flaw, error) {
 	log := Open(dir, true)
-	if err := log.FinishBlanking(); err != nil {
+	if err := cmp.Or(log.FinishBlanking(), log.removeTemporaryFiles()); err != nil {
 		return nil, err
 	}
 	flaws, err := log.Check()
@@ -58,7 +58,7 @@ func BlankRaftEntries(dir string, upTo uint64) error {
 	if newest < upTo {
 		return fmt.Errorf("%s has no snapshot of its entries up to %d", dir, upTo)
 	}
-	log := Open(dir, true)
-	// The sync keeps a power failure from bringing back the blocks that NATS has deleted.
-	return cmp.Or(log.removeTemporaryFiles(), log.BlankBefore(newest+1), syncPath(filepath.Join(dir, "msgs")))
+	// NATS deletes single blocks, or renames their folder and deletes that in the background. The syncs keep a power failure from
+	// bringing either back.
+	return cmp.Or(Open(dir, true).BlankBefore(newest+1), syncPath(filepath.Join(dir, "msgs")), RemoveAll(filepath.Join(dir, "__msgs__")))
 }

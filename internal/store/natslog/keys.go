@@ -37,8 +37,8 @@ func (k *Keys) Add(record readwire.Record) {
 	r := keyedRecord{sequence: record.Sequence, time: time.Unix(0, record.Time)}
 	if _, isPack := pack.CutToken(record.Subject); isPack {
 		r.keys = make([]pack.Key, 0, pack.Len(record.Message))
-		for following, e := range pack.Entries(record.Message) {
-			k.add(&r, e.Key, following)
+		for following, key := range pack.Keys(record.Message) {
+			k.add(&r, key, following)
 		}
 	} else if key, _ := base64.RawURLEncoding.DecodeString(Message{stored: string(record.Header)}.Field(js.MsgIDHeader)); len(key) >= len(pack.Key{}) {
 		k.add(&r, pack.Key(key), 0)

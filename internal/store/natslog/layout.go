@@ -26,6 +26,8 @@ const (
 	DeferredAgeKey = KeyPrefix + "restored-age"
 	// ErasedKey has the end of the log at the last erasure.
 	ErasedKey = KeyPrefix + "erased"
+	// ErasedAtKey has the time of that erasure, in the form of RFC 3339.
+	ErasedAtKey = KeyPrefix + "erased-at"
 	// DefaultAgeKey is present if the comets have not set a limit on age, and so keep a higher one that they find.
 	DefaultAgeKey = KeyPrefix + "default-age"
 )
