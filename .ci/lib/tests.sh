@@ -91,7 +91,7 @@ bounds() {
 benchmarks() {
 	local status=0
 	go_test -tags e2e,full -timeout 20m -run Small ./e2e/bench || status=1
-	go_test -tags e2e,full -run 'EraseTimes/^200000$/nodes=1' ./e2e/store -erase-rounds 1 || status=1
+	go_test -tags e2e,full -run 'EraseTimes/^100000$/./nodes=1' ./e2e/store -erase-rounds 1 || status=1
 	go_test -tags e2e,full -run 'BackupTimes/^(fill|200000)$' ./e2e/store -backup-rounds 1 || status=1
 	go_test -tags e2e,full -run ReturnsToAFullLog ./e2e/store -full-log "$logs/full-log" || status=1
 	rm -rf "$logs/full-log"
