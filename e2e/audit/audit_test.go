@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/judge"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -46,11 +47,13 @@ func TestShortAudit(t *testing.T) {
 // story is what happens to a site under traffic.
 type story struct {
 	storeNodes int // at the start
-	play       func(*site, *ledger, []device, *rand.Rand) (faults int)
+	// restore, unless it is nil, gives the store a log before the comets start.
+	restore func(s *site, l *ledger, random *rand.Rand, isUnpacked bool)
+	play    func(*site, *ledger, []device, *rand.Rand) (faults int)
 }
 
 func faultsFor(length time.Duration) story {
-	return story{3, func(s *site, l *ledger, devices []device, random *rand.Rand) int {
+	return story{storeNodes: 3, play: func(s *site, l *ledger, devices []device, random *rand.Rand) int {
 		return newPlan(s, l, devices, random, length, true).play()
 	}}
 }
@@ -62,9 +65,18 @@ func audit(t *testing.T, seed uint64, cometds []string, events story) {
 		proc.KeepsInterfaces(t)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	// An unpacked log gets packs too if it is moved or restored, or if its only node starts again.
+	// An unpacked log gets packs too if it is moved, or if its single node starts again.
 	isUnpacked := seed%4 >= 2
-	s, l := newSite(t, events.storeNodes, isUnpacked), newLedger(t, seed)
+	s, l := newSite(t, events.storeNodes), newLedger(t, seed)
+	switch {
+	case events.restore != nil:
+		events.restore(s, l, random, isUnpacked)
+		s.startServers()
+	case isUnpacked:
+		cloud.Unpacked.Create(t, s.nodes[0].addr, s.Secret, s.startServers)
+	default:
+		s.startServers()
+	}
 	devices := newDevices(s, l, random, cometds, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {

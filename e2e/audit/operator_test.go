@@ -34,7 +34,7 @@ func TestSeedsWithStoreCommands(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+4; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			audit(t, seed, []string{peer.JavaScript()}, story{1, playStoreCommands})
+			audit(t, seed, []string{peer.JavaScript()}, story{storeNodes: 1, play: playStoreCommands})
 		})
 	}
 }

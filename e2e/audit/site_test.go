@@ -65,27 +65,24 @@ func (s *server) kill()          { s.process.Kill() }
 func (s *server) freeze()        { s.process.Signal(syscall.SIGSTOP) }
 func (s *server) thaw()          { s.process.Signal(syscall.SIGCONT) }
 
-func newSite(t *testing.T, storeNodes int, isUnpacked bool) *site {
+// newSite starts only the store.
+func newSite(t *testing.T, storeNodes int) *site {
 	s := &site{Cloud: cloud.New(t), t: t}
 	s.APIToken = strings.Repeat("t", 40)
 	s.BackendSecret = "whsec_" + base64.StdEncoding.EncodeToString([]byte(s.Secret))
 	s.startStore(storeNodes)
-	start := func() {
-		s.startComets()
-		s.startBalancer()
-		for _, m := range s.comets {
-			proc.Until(t, *patience, m.name+" reads the store", func() error {
-				_, err := s.readLog(m.addr)
-				return err
-			})
-		}
-	}
-	if isUnpacked {
-		cloud.Unpacked.Create(t, s.nodes[0].addr, s.Secret, start)
-	} else {
-		start()
-	}
 	return s
+}
+
+// startServers starts all but the store, and returns when each comet can read that.
+func (s *site) startServers() {
+	s.startComets()
+	s.startBalancer()
+	for _, m := range s.comets {
+		proc.Until(s.t, *patience, m.name+" reads the store", func() error {
+			return s.callAPI(s.t.Context(), m.addr, "history?channel=/**&limit=1", "", "", new(any))
+		})
+	}
 }
 
 // link returns an address at which one server reaches another.
@@ -129,7 +126,7 @@ func (s *site) storeFlags(m *server) []string {
 	for _, n := range s.nodes {
 		urls = append(urls, "nats://"+s.link(m, n))
 	}
-	return []string{"--durable-channels", "/orders/**,/chat/*,/quiet/*,/news/*", "--store", strings.Join(urls, ",")}
+	return []string{"--durable-channels", "/orders/**,/chat/*,/quiet/*,/news/*,/old/*", "--store", strings.Join(urls, ",")}
 }
 
 func (s *site) startComets() {
