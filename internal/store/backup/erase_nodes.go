@@ -32,7 +32,8 @@ func (l *link) eraseAtNodes(ctx context.Context, s Selection) (r Erased, err err
 		return r, err
 	}
 	q := natslog.Erasure{Stream: l.Stream, Selection: s, Metadata: info.Config.Metadata, First: info.State.FirstSeq, UpTo: info.State.LastSeq}
-	// A node that is done may copy the log from one that is not. So only a further round in which no node finds anything is proof.
+	// A node that is done may copy the log from one that is not, and a restart may leave entries in Raft's log. So only a further
+	// round in which no node finds anything is proof.
 	for round, isProven := 1, false; !isProven; round++ {
 		if round > maxErasureRounds {
 			return r, errors.New("the nodes keep finding the messages in their files, so repeat this command when the store is healthy")

@@ -178,7 +178,7 @@ func (e *Engine) handOver(ctx context.Context, n instance, stream string) error 
 func (e *Engine) eraseWhileStopped(job *erasure) {
 	err := job.log.EraseRemaining(job.remaining, job.selector(job.Selection.NewMatcher())) // These messages have been counted.
 	if err == nil && job.raftGroup != "" {
-		err = logfiles.BlankRaftEntries(filepath.Join(e.cfg.Dir, raftDir, job.raftGroup), job.RaftIndex)
+		err = logfiles.BlankRaftEntries(filepath.Join(e.cfg.Dir, raftDir, job.raftGroup))
 	}
 	e.endErasure(job, err)
 }

@@ -129,10 +129,7 @@ func TestRaftEntriesAreBlankedOnlyUpToASnapshot(t *testing.T) {
 	l := writeLog(t, true, encodeBlock(1, 1, 5, 10))
 	whole := readFile(t, l.blockPath(1))
 	must(t, WriteFile(filepath.Join(l.dir, "snapshots", "snap.1.3"), nil))
-	if err := BlankRaftEntries(l.dir, 4); err == nil {
-		t.Error("an entry after the snapshot counts as erased")
-	}
-	must(t, BlankRaftEntries(l.dir, 2))
+	must(t, BlankRaftEntries(l.dir))
 	for upTo, want := range map[uint64]bool{3: false, 4: true} {
 		if got, err := HasRaftEntries(l.dir, upTo); got != want || err != nil {
 			t.Errorf("entries up to %d: got %t and %v", upTo, got, err)

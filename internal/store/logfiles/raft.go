@@ -46,17 +46,14 @@ func HasRaftEntries(dir string, upTo uint64) (bool, error) {
 	return oldest != nil && oldest.chunks[0].first <= upTo, err
 }
 
-// BlankRaftEntries overwrites the entries that a Raft group's snapshot has replaced, and fails unless that reaches an index. NATS must be
-// stopped, and takes a snapshot when it stops.
-func BlankRaftEntries(dir string, upTo uint64) error {
+// BlankRaftEntries overwrites the entries that a Raft group's snapshot has replaced. NATS must be stopped. It usually takes a snapshot
+// when it stops, but not always, so only [HasRaftEntries] can tell which entries are gone.
+func BlankRaftEntries(dir string) error {
 	var newest uint64
 	for _, name := range listSnapshots(dir) {
 		var term, index uint64
 		_, _ = fmt.Sscanf(name, "snapshots/snap.%d.%d", &term, &index) // Any other name counts as 0.
 		newest = max(newest, index)
-	}
-	if newest < upTo {
-		return fmt.Errorf("%s has no snapshot of its entries up to %d", dir, upTo)
 	}
 	// NATS deletes single blocks, or renames their folder and deletes that in the background. The syncs keep a power failure from
 	// bringing either back.
