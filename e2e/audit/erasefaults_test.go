@@ -5,6 +5,7 @@ package audit
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -118,12 +119,25 @@ func (e *eraser) watchConnection(n *server) (isClosed func() bool) {
 	return conn.IsClosed
 }
 
+// awaitFirstSyncs returns when a node has synced all its blocks, as it does once after each start. It then notes the end of the oldest
+// block, which is the second number in its file halley-extent.
+func (e *eraser) awaitFirstSyncs(n *server) {
+	proc.Until(e.t, *patience, n.name+" has synced its blocks", func() error {
+		extent, err := os.ReadFile(filepath.Join(n.blocksDir(), "..", "halley-extent"))
+		if len(extent) < 16 || bytes.Equal(extent[8:16], make([]byte, 8)) {
+			return cmp.Or(err, errors.New("it has not noted its oldest block"))
+		}
+		return nil
+	})
+}
+
 // cutPower kills all nodes at once, when one of them is about to sync a block that it has overwritten. Of that block, the disk then
 // has any mixture of old and new sectors.
 func (e *eraser) cutPower(start func() *proc.Process) *proc.Process {
 	const sector, syncs = 512, "fsync,fdatasync"
 	n, random := pick(e.random, e.nodes), rand.New(rand.NewPCG(e.random.Uint64(), 0))
 	block := e.pickOldBlock(n)
+	e.awaitFirstSyncs(n)
 	old, unreadable := os.ReadFile(block)
 	strace := proc.Start(e.t, proc.Spec{Name: "strace", Path: "strace", Args: []string{
 		"-f", "-o", os.DevNull, "-p", fmt.Sprint(n.process.PID()), "-P", block, "-e", "trace=" + syncs, "-e", "inject=" + syncs + ":signal=KILL",
