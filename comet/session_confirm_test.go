@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -224,7 +225,11 @@ func TestEarlyRepliesAreSpaced(t *testing.T) {
 				publish(f, publisher, "/b", 1)
 				client.hearsAndIsAsked(t)
 				began := time.Now()
-				time.AfterFunc(c.connect, func() { client.say(connectBody) })
+				var connecting sync.WaitGroup
+				connecting.Go(func() {
+					time.Sleep(c.connect)
+					client.say(connectBody)
+				})
 				time.Sleep(c.message)
 				publish(f, publisher, "/b", 2)
 				mustHold(t, client.hear(), `"data":2`)
@@ -236,6 +241,7 @@ func TestEarlyRepliesAreSpaced(t *testing.T) {
 					t.Errorf("the reply came after %v, want %v", got, c.wantReply)
 				}
 
+				connecting.Wait()
 				client.say(connectBody)
 				f.waitHeld(client.id)
 				client.Close()
