@@ -45,8 +45,9 @@ func eraseUnderTraffic(t *testing.T, size int, kind cloud.LogKind) {
 	s, traces := connect(t, nodes, "former"), []string{"secret-text", "secret-sender", "secret-room"}
 	for i, r := range []store.Record{{Channel: "/p/0", User: "secret-sender"}, {Channel: "/secret-room"}} {
 		r.Message = []byte(`{"data":"secret-text"}`)
-		key := sha256.Sum256([]byte(fmt.Sprint(i)))
-		traces = append(traces, map[bool]string{true: string(key[:16]), false: base64.RawURLEncoding.EncodeToString(key[:18])}[kind == cloud.Packed])
+		if key := sha256.Sum256([]byte(fmt.Sprint(i))); kind == cloud.Unpacked { // A pack keeps the key of a message that may still be repeated.
+			traces = append(traces, base64.RawURLEncoding.EncodeToString(key[:18]))
+		}
 		_, err := s.Append(t.Context(), fmt.Sprint(i), r)
 		must(t, err)
 	}
