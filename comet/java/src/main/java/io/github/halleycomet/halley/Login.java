@@ -88,7 +88,8 @@ final class Login implements ClientSession.Extension {
       scheduler.schedule(() -> handshakeAgain(client, refused, promise), PAUSES[refusals++]);
       return;
     }
-    if (isRefusal(reply) || Channel.META_HANDSHAKE.equals(reply.getChannel()) && reply.isSuccessful()) {
+    boolean isAdmitted = Channel.META_HANDSHAKE.equals(reply.getChannel()) && reply.isSuccessful();
+    if (isAdmitted || isRefusal(reply)) {
       refusals = 0;
     }
     promise.succeed(true);

@@ -18,6 +18,14 @@ public interface Reader {
   void onMessage(Message message, long position, String sender);
 
   /**
+   * Learns a position that has come without a message: at the start, after a gap, and now and then
+   * on a quiet channel. A reader that saves positions should save these too.
+   *
+   * @param position what to save for {@link Start#after}
+   */
+  default void onPosition(long position) {}
+
+  /**
    * Learns that messages may be missing. The subscription goes on.
    *
    * @param reason "expired", "unknown", "not_durable" or "too_large"

@@ -40,7 +40,8 @@ final class Subscription {
   Map<String, Object> mark() {
     Map<String, Object> mark = new HashMap<>();
     mark.put("serial", serial);
-    if (position == 0 && last > 0 && !wasPlain) {
+    boolean wantsHistory = position == 0 && last > 0 && !wasPlain;
+    if (wantsHistory) {
       mark.put("last", last);
     } else if (position > 0 || isDurable) {
       mark.put("position", position); // A comet answers 0 with a gap.
@@ -77,14 +78,21 @@ final class Subscription {
       // A gap comes both in a reply and among the messages, and may lead backwards.
       boolean isNew = at > position || Fields.number(mark, "after") == position;
       if (isNew) {
-        position = at;
         tellGap(gap);
+        moveTo(at);
       }
-    } else if (at > position) {
+    } else if (at > position && message != null) {
       position = at;
-      if (message != null) {
-        deliver(message, at, sender);
-      }
+      deliver(message, at, sender);
+    } else if (at > position) {
+      moveTo(at);
+    }
+  }
+
+  private void moveTo(long at) {
+    position = at;
+    if (at > 0) {
+      tell(() -> reader.onPosition(at));
     }
   }
 

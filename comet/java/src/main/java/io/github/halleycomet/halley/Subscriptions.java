@@ -1,9 +1,12 @@
 package io.github.halleycomet.halley;
 
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
@@ -33,6 +36,11 @@ final class Subscriptions implements ClientSession.Extension {
   private static final long FIRST_PAUSE = 500;
   private static final int MAX_DOUBLINGS = 5;
 
+  /** About how many bytes positions take in a connect: a quarter of what a comet accepts. */
+  private static final int CONNECT_ROOM = 16 << 10;
+
+  private static final int MARK_SIZE = 50;
+
   /** What one session has been asked for. */
   private static final class Session {
     final Map<String, Subscription> subscribed = new HashMap<>();
@@ -51,7 +59,15 @@ final class Subscriptions implements ClientSession.Extension {
   private final Map<String, Subscription> wanted = new LinkedHashMap<>();
   private Session session;
   private long lastSerial;
-  private boolean verifiesSenders;
+
+  /** The subscriptions that have had a mark since a connect named them. */
+  private final Set<String> unreported = new LinkedHashSet<>();
+
+  /** Those that the connect under way has named. */
+  private final Set<String> reporting = new HashSet<>();
+
+  /** Any other server passes on the marks and senders that a publisher invents. */
+  private volatile boolean isComet;
 
   Subscriptions(ClientSession client, Login login, Scheduler scheduler) {
     this.client = client;
@@ -86,7 +102,7 @@ final class Subscriptions implements ClientSession.Extension {
     reconcile(name);
   }
 
-  /** Changes the state on a thread of the client or the scheduler, and makes the calls that follow. */
+  /** Changes the state under the lock, and then makes the calls that follow from that. */
   private void update(Runnable change) {
     synchronized (this) {
       change.run();
@@ -180,7 +196,7 @@ final class Subscriptions implements ClientSession.Extension {
     } else if (Channel.META_DISCONNECT.equals(channel)) {
       session = null;
     } else if (Channel.META_CONNECT.equals(channel)) {
-      message.getExt(true).put(RESUME, positions());
+      message.getExt(true).put(RESUME, takePositions());
     } else if (Channel.META_SUBSCRIBE.equals(channel) && session != null) {
       String name = Fields.text(message, Message.SUBSCRIPTION_FIELD);
       Subscription subscription = session.subscribed.get(name);
@@ -196,12 +212,23 @@ final class Subscriptions implements ClientSession.Extension {
     return true;
   }
 
-  /** Returns what has come, so that the comet sends again what was lost. */
-  private Map<String, Object> positions() {
+  /**
+   * Returns what has come, so that the comet sends again what was lost. Positions that find no room
+   * come first in the next connect.
+   */
+  private Map<String, Object> takePositions() {
+    unreported.addAll(reporting); // Their connect has failed, or they would be gone.
+    reporting.clear();
     Map<String, Object> marks = new HashMap<>();
-    for (Map.Entry<String, Subscription> entry : wanted.entrySet()) {
-      if (entry.getValue().hasPosition()) {
-        marks.put(entry.getKey(), entry.getValue().mark());
+    int size = 0;
+    for (Iterator<String> names = unreported.iterator(); names.hasNext() && size < CONNECT_ROOM; ) {
+      String name = names.next();
+      names.remove();
+      Subscription subscription = wanted.get(name);
+      if (subscription != null && subscription.hasPosition()) {
+        marks.put(name, subscription.mark());
+        reporting.add(name);
+        size += name.length() + MARK_SIZE;
       }
     }
     return marks;
@@ -220,10 +247,12 @@ final class Subscriptions implements ClientSession.Extension {
     Subscription named = wanted.get(name);
     if (Channel.META_HANDSHAKE.equals(channel) && reply.isSuccessful()) {
       session = new Session();
-      verifiesSenders = Boolean.TRUE.equals(Fields.object(extOf(reply), SESSION).get("senders"));
+      isComet = Boolean.TRUE.equals(Fields.object(extOf(reply), SESSION).get("senders"));
       for (String each : wanted.keySet()) {
         reconcile(each);
       }
+    } else if (Channel.META_CONNECT.equals(channel) && reply.isSuccessful()) {
+      reporting.clear();
     } else if (Login.isRefusal(reply) && !login.willRetry()) {
       for (String each : new ArrayList<>(wanted.keySet())) {
         refuse(each, error);
@@ -256,17 +285,17 @@ final class Subscriptions implements ClientSession.Extension {
       Subscription subscription = wanted.get(name);
       if (subscription != null) {
         subscription.takeMark(Fields.object(marks, name), toDeliver, senderOf(carrier));
+        unreported.add((String) name);
       }
     }
   }
 
-  /** A server that does not verify senders passes on whatever a publisher claims. */
   private String senderOf(Message message) {
-    return verifiesSenders ? Fields.text(extOf(message), "halley.user") : null;
+    return isComet ? Fields.text(extOf(message), "halley.user") : null;
   }
 
-  private static Map<?, ?> marksOf(Message message) {
-    return Fields.object(extOf(message), RESUME);
+  private Map<?, ?> marksOf(Message message) {
+    return isComet ? Fields.object(extOf(message), RESUME) : Collections.emptyMap();
   }
 
   private static Map<?, ?> extOf(Message message) {
