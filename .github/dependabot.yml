@@ -31,6 +31,18 @@ updates:
       npm:
         patterns: ["*"]
 
+  # The plugins that build and check the extension for Java. It is built against the oldest CometD that it supports.
+  - package-ecosystem: maven
+    directory: /comet/java
+    schedule:
+      interval: monthly
+    ignore:
+      - dependency-name: "org.cometd.java:*"
+      - dependency-name: "org.eclipse.jetty:*"
+    groups:
+      maven:
+        patterns: ["*"]
+
   - package-ecosystem: github-actions
     directory: /
     schedule:

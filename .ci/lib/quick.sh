@@ -69,12 +69,12 @@ quick() {
 	changed=$(changed_files "$base")
 	echo "files changed since ${base:0:8}: $(grep -c . <<<"$changed")"
 
-	touched=$(packages_of <<<"$changed")
+	touched=$(grep -v '^comet/java/' <<<"$changed" | packages_of)
 	if touches '^go\.(mod|sum)$'; then
 		touched=./...
 	fi
 	# A change to a test cannot break the packages that import its package.
-	tested="$touched $(importers_of $(grep -v '_test\.go$' <<<"$changed" | packages_of))"
+	tested="$touched $(importers_of $(grep -vE '_test\.go$|^comet/java/' <<<"$changed" | packages_of))"
 	if touches '\.md$'; then
 		tested+=' ./e2e/docs ./cmd/balancer ./cmd/comet' # links, commands and generated tables
 	fi
@@ -96,6 +96,9 @@ quick() {
 	fi
 	if touches '\.(m?js|m?ts|tsx)$|^\.ci/js/'; then
 		run_stage javascript javascript
+	fi
+	if touches '^comet/java/'; then
+		run_stage java check_java
 	fi
 	if touches '\.py$|^\.ci/python/'; then
 		run_stage python "${stages[python]}"

@@ -43,3 +43,10 @@ javascript() {
 		examples/rooms/public/app.js testdata/clients/{audit,relay/server.mjs} testdata/clients/react/app/{main.tsx,vite.config.js} || status=1
 	return $status
 }
+
+# The extension for Java: its format, the compiler's warnings, Android's API signatures, and its unit tests. Maven compiles only
+# what has changed, so it starts without classes.
+check_java() {
+	rm -rf comet/java/target/{classes,test-classes}
+	mvn --batch-mode --quiet --file comet/java --activate-profiles lint test
+}

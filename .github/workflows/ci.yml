@@ -33,7 +33,7 @@ jobs:
       matrix:
         include:
           - name: static
-            stages: gofmt vet cross-vet lint javascript python workflow
+            stages: gofmt vet cross-vet lint javascript java python workflow
           - name: vulnerabilities
             stages: vulnerabilities
           - name: test

@@ -19,15 +19,16 @@ import (
 func TestRelease(t *testing.T) {
 	testenv.Need(t, "helm")
 	testenv.Need(t, "node")
+	testenv.Need(t, "java")
 	needProgram(t, "dpkg-deb")
 	sh := newShell(t)
-	const state = `git -C "$REPOSITORY" tag; git -C "$REPOSITORY" status --short dist deploy comet/js`
+	const state = `git -C "$REPOSITORY" tag; git -C "$REPOSITORY" status --short dist deploy comet/js comet/java`
 	before := sh.run(state)
 	sh.run(`"$REPOSITORY/deploy/release/build" --native; cp -R "$DIST" native`)
 	sh.expect(`cd native; ls | wc -l; sha256sum --check checksums.txt | wc -l`, "4\n3")
 	sh.run(`"$REPOSITORY/deploy/release/build" --tag "v$VERSION"`)
 	sh.expect(state, before)
-	sh.expect(`cd "$DIST"; ls | wc -l; sha256sum --check checksums.txt | wc -l`, "11\n10")
+	sh.expect(`cd "$DIST"; ls | wc -l; sha256sum --check checksums.txt | wc -l`, "14\n13")
 
 	// The packages differ in their timestamps, so their contents are compared.
 	sh.run(`deb=halley_${VERSION}_$ARCH.deb; dpkg-deb -R "native/$deb" a; dpkg-deb -R "$DIST/$deb" b; diff -r a b`)
@@ -41,6 +42,12 @@ func TestRelease(t *testing.T) {
 		sh := newShell(t)
 		sh.run(`npm install --offline --no-audit --prefix . "$DIST/halleycomet-halley-$VERSION.tgz"`)
 		sh.expect(`node -p 'typeof require("@halleycomet/halley").resume'`, "function")
+	})
+	t.Run("jars", func(t *testing.T) {
+		sh := newShell(t)
+		sh.expect(`javap -v -cp "$DIST/halley-$VERSION.jar" io.github.halleycomet.halley.Resume | grep -o 'major.*'`, "major version: 52") // Java 8
+		sh.run(`jar tf "$DIST/halley-$VERSION-sources.jar" | grep /Resume.java`)
+		sh.run(`jar tf "$DIST/halley-$VERSION-javadoc.jar" | grep /Resume.html`)
 	})
 	t.Run("rpm", checkRPM)
 	t.Run("deb", checkDeb)
