@@ -130,6 +130,7 @@ public class ResumeTest {
   @Test
   public void replacementWaitsForTheUnsubscribeAndIgnoresTheOldSerial() {
     subscribe("/a", 1, rig.reader());
+    rig.resume.unsubscribe("/a");
     rig.resume.subscribe("/a", Start.after(2), rig.reader());
     Message unsubscribe = rig.take("unsubscribe");
     rig.expectNo("subscribe");
@@ -199,6 +200,7 @@ public class ResumeTest {
   public void connectNamesAPositionUntilItIsAnswered() {
     subscribe("/a", 1, rig.reader());
     push("/a", 1, 11);
+    rig.reply(rig.take("connect"), OK);
     rig.lose(rig.take("connect"));
     rig.advance(5000);
     Message connect = rig.take("connect");
