@@ -62,6 +62,20 @@ func TestRooms(t *testing.T) {
 	}
 }
 
+// The page keeps unsent lines and says that the history is loading while the store hangs. Only a thorough run waits for timeouts.
+func TestRoomsWithAFrozenStore(t *testing.T) {
+	t.Parallel()
+	_, err := exec.LookPath("python3")
+	testenv.Lacks(t, "python", err)
+	peer.Need(t, "browser")
+	example := start(t, testenv.Port(t), t.TempDir())
+
+	args := []string{example.Log(), apiToken, os.Getenv("HALLEY_SCREENSHOTS"), strconv.FormatBool(testenv.Thorough())}
+	if status := peer.FreezeRooms(t, func(step string) { t.Log(step) }, args...).Wait(10 * proc.Patience); status != 0 {
+		t.Errorf("the browser's script has failed with status %d", status)
+	}
+}
+
 // start returns when the example says that it is ready. It keeps its data below temp.
 func start(t *testing.T, port, temp string) *proc.Process {
 	t.Helper()

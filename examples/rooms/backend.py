@@ -23,16 +23,18 @@ SECRET = base64.b64decode(os.environ["HALLEY_BACKEND_SECRET"].removeprefix("whse
 MAX_BODY = 128 * 1024
 MAX_AGE = 300  # seconds for which a comet's signature is good
 
-# These two stand for your database.
+# These three stand for your database.
 TEAMS = {"/teams/staff": {"ann", "bob"}}
 logins: dict[str, str] = {}  # the user of each cookie
+rolls: dict[str, int] = {}  # the result of each roll, so that a retry does not roll again
 
 Answer = tuple[int, dict[str, Any]]
 
 
-def call_api(method: str, path: str, content: dict[str, Any] | None = None) -> None:
+def call_api(method: str, path: str, content: dict[str, Any] | None = None, key: str = "") -> None:
     body = json.dumps(content).encode() if content else None
-    request = Request(f"{BALANCER}/halley/v1/{path}", body, {"Authorization": f"Bearer {API_TOKEN}"}, method=method)
+    headers = {"Authorization": f"Bearer {API_TOKEN}"} | ({"Idempotency-Key": key} if key else {})
+    request = Request(f"{BALANCER}/halley/v1/{path}", body, headers, method=method)
     build_opener(ProxyHandler({})).open(request, timeout=10).close()
 
 
@@ -49,11 +51,15 @@ def answer_comet(kind: str, data: dict[str, Any]) -> Answer:
             TEAMS[team].discard(member)  # first, so that the member cannot subscribe again
             call_api("DELETE", f"users/{quote(member, safe='')}/subscriptions?channel={team}")
             return 200, {"data": None}
-        case "call", {"user": user, "channel": "/service/roll", "data": {"room": str(room)}}:
+        case "call", {"user": user, "channel": "/service/roll", "data": {"room": str(room), "id": str(line)}}:
+            if not re.fullmatch("[0-9-]{1,40}", line):
+                return 200, {"error": "invalid id"}
             if not re.fullmatch(r"/rooms/\w{1,100}", room, re.ASCII) and user not in TEAMS.get(room, ()):
                 return 200, {"error": "members only"}
+            key = f"{user}/{line}"
+            roll = {"id": line, "text": f"rolls a {rolls.setdefault(key, secrets.randbelow(6) + 1)}"}
             # With the sender, pages show whose message this is, and an erasure of the user finds it.
-            call_api("POST", "publish", {"channel": room, "data": f"rolls a {secrets.randbelow(6) + 1}", "sender": user})
+            call_api("POST", "publish", {"channel": room, "data": roll, "sender": user}, key)
             return 200, {"data": None}
     return 400, {"error": "invalid message"}
 

@@ -69,7 +69,8 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
 
     cloud = ["--gossip", ANY_PORT, "--origins", origin]
     store = f"127.0.0.1:{store_port}"
-    start([programs / "comet", "store", "--listen", store, "--store-dir", data / "store", "--log-level", "warn"], OORT_SECRET)
+    store_flags: list[str | Path] = ["--listen", store, "--store-dir", data / "store", "--log-level", "warn"]
+    store_pid = start([programs / "comet", "store", *store_flags], OORT_SECRET).pid
     balancer, front = serve("balancer", [programs / "balancer", *cloud], {})
     url = f"http://{front['listen']}"
     start_backend = partial(start, [sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
@@ -86,6 +87,7 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
     for name, (comet, addresses) in comets.items():
         print(f"    kill -9 {comet.pid}  # comet {name} at {addresses['listen']}")
     print(f"    kill -STOP {backend.pid}  # the backend hangs, until kill -CONT {backend.pid}")
+    print(f"    kill -STOP {store_pid}  # the store hangs, until kill -CONT {store_pid}")
     print("\nCtrl-C ends everything.", flush=True)
     while True:
         backend.wait()

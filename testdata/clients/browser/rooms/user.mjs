@@ -28,8 +28,8 @@ export class User {
         this.errors = [];
     }
 
-    /** @param {Browser} browser @param {string} origin @param {string} name @param {'websocket' | 'long-polling'} transport */
-    static async logIn(browser, origin, name, transport) {
+    /** @param {Browser} browser @param {string} url @param {string} name @param {'websocket' | 'long-polling'} transport */
+    static async logIn(browser, url, name, transport) {
         const context = await browser.newContext({viewport: {width: 1100, height: 620}});
         context.setDefaultTimeout(PATIENCE);
         const page = await context.newPage();
@@ -45,7 +45,7 @@ export class User {
                 if (list) new MutationObserver(note).observe(list, {childList: true});
             });
         }, transport === 'long-polling');
-        await page.goto(origin);
+        await page.goto(url);
         await page.fill('#name', name);
         await page.click('#login button');
         await user.comet();

@@ -3,33 +3,13 @@
 //
 //   node visit.mjs WHAT-RUN.PY-PRINTED API-TOKEN [FOLDER FOR SCREENSHOTS]
 import assert from 'node:assert/strict';
-import {join} from 'node:path';
 import {launch} from '../chromium.mjs';
+import {api, cometd, find, origin, passed, printed} from './example.mjs';
 import {checkOrigins} from './origins.mjs';
 import {User, until} from './user.mjs';
 
-const [printed, token, shots] = process.argv.slice(2);
-const find = (/** @type {string} */ pattern) => printed.match(pattern)?.[1] ?? assert.fail(`run.py has not printed ${pattern}`);
-const origin = find('Open (http://[0-9.:]+)');
-const {cometd} = await (await fetch(`${origin}/session`)).json();
-
-/** @param {string} method @param {string} path @param {object} [body] */
-async function api(method, path, body) {
-    const headers = {Authorization: `Bearer ${token}`, 'Content-Type': 'application/json'};
-    // Node's fetch sends Sec-Fetch-Mode but not Sec-Fetch-Site, so the API does not take it for a browser.
-    const answer = await fetch(new URL(`/halley/v1/${path}`, cometd), {method, headers, body: JSON.stringify(body)});
-    assert.equal(answer.status, 200, `${method} ${path}: ${await answer.clone().text()}`);
-    return answer.json();
-}
-
 /** @param {User} user @returns {Promise<{id: string, comet: string, transport: string}[]>} */
 const sessionsOf = async (user) => (await api('GET', `users/${user.name}`)).sessions;
-
-/** @param {string} name @param {User} user Whose page is shown. */
-async function passed(name, user) {
-    if (shots) await user.page.screenshot({path: join(shots, `rooms ${name}.png`)});
-    console.log(`${process.uptime().toFixed(1)} s: ${name}`);
-}
 
 /** @param {User[]} users @param {string} selector @param {string[]} want */
 const allShow = (users, selector, want) => Promise.all(users.map((user) => user.shows(selector, want)));
@@ -75,7 +55,7 @@ await passed('scrolled back to the start', member);
 
 await until(async () => {
     await stranger.say('More!');
-    assert.match((await stranger.page.textContent('#note')) ?? '', /^Not so fast/);
+    assert.match((await stranger.page.textContent('#outbox')) ?? '', /Not so fast/);
 });
 await passed('too many messages', stranger);
 
@@ -86,7 +66,7 @@ await stranger.shows('#note', ['Members only.']);
 await allShow([member, other], '#users span', ['ann', 'bob']);
 await stranger.page.evaluate(() => document.getElementById('say')?.removeAttribute('hidden'));
 await stranger.say('Let me in');
-await stranger.shows('#note', ['That may not have worked: denied_by_not_granting']);
+await stranger.shows('#outbox small', ['Only members can write here.']);
 await member.say('Not for cat');
 await allShow([member, other], '#messages span', ['Not for cat']);
 await stranger.shows('#messages li, #users li', []);
