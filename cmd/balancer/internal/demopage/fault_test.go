@@ -41,6 +41,34 @@ func TestARebalancingIsNamed(t *testing.T) {
 	}
 }
 
+// drainedFleet is a fleet whose comet can be shown as drained.
+type drainedFleet struct {
+	fleet
+	drains bool
+}
+
+func (f *drainedFleet) Comets() []Comet { return []Comet{{Name: "a", Running: true, Drains: f.drains}} }
+
+func TestARebalancingLeavesTheResultOfADrain(t *testing.T) {
+	t.Parallel()
+	f := &drainedFleet{drains: true}
+	s := newShow(t, &f.fleet)
+	s.fleet, s.isRebalancing = f, func() bool { return true }
+	s.recordAction("comet a was drained")
+	early, late := &visitor{show: s}, &visitor{show: s}
+	early.markMoved()
+	s.fault.last = time.Now().Add(-2 * lossWindow)
+	late.markMoved()
+	if s.fault.description != "comet a was drained" || early.movedIn != 1 || late.movedIn != 0 {
+		t.Errorf("got %q with moves in faults %d and %d, want the drain with only the first move", s.fault.description, early.movedIn, late.movedIn)
+	}
+	f.drains = false
+	late.markMoved()
+	if !strings.Contains(s.fault.description, "evened out") {
+		t.Errorf("got %q after the undrain, want the rebalancing", s.fault.description)
+	}
+}
+
 // slow is a fleet whose kill fails after something else has been done.
 type slow struct {
 	fleet

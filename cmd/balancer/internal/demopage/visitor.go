@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -147,9 +148,16 @@ func (v *visitor) Received(text []byte) {
 	}
 }
 
+// markMoved counts a move, unless it belongs to the rebalancing that follows a drain. The page then keeps the drain's result
+// for as long as the comet stays drained.
 func (v *visitor) markMoved() {
+	hasDrainedComet := slices.ContainsFunc(v.show.fleet.Comets(), func(c Comet) bool { return c.Drains })
 	v.show.mu.Lock()
 	defer v.show.mu.Unlock()
+	isRebalancing := v.show.isRebalancing != nil && v.show.isRebalancing()
+	if hasDrainedComet && isRebalancing && time.Since(v.show.fault.last) > lossWindow {
+		return
+	}
 	v.movedIn = v.show.recordCometLoss(time.Now())
 }
 
