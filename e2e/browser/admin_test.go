@@ -18,7 +18,8 @@ import (
 )
 
 // An operator gives the token to the page of the admin, drains a comet there, takes that back, and changes the level of the
-// log. The admin says the same to others. When the other comet is killed, the header says so, and a drain is refused.
+// log. The admin says the same to others. When the other comet is killed, the header says so, and a drain is refused
+// with a command that forces it.
 func TestAdminPage(t *testing.T) {
 	const token = "ein Schlüssel – a token of this test"
 	c := cloud.New(t)
@@ -34,11 +35,11 @@ func TestAdminPage(t *testing.T) {
 		args = append(args, folder)
 	}
 	var done, events []string
-	failed := ""
+	failed, command := "", ""
 	script := peer.Operate(t, func(line string) {
 		var report struct {
-			Step, Failed string
-			Events       []string
+			Step, Failed, Command string
+			Events                []string
 		}
 		if json.Unmarshal([]byte(line), &report) != nil {
 			return
@@ -47,6 +48,7 @@ func TestAdminPage(t *testing.T) {
 			done = append(done, report.Step)
 		}
 		events = append(events, report.Events...)
+		command += report.Command
 		if report.Step == "level" {
 			comets[1].Kill()
 		}
@@ -75,5 +77,16 @@ func TestAdminPage(t *testing.T) {
 	var level struct{ Level string }
 	if err := json.NewDecoder(resp.Body).Decode(&level); err != nil || level.Level != "debug" {
 		t.Errorf("the level of the log is %q, %v", level.Level, err)
+	}
+
+	if !strings.HasPrefix(command, "balancer drain --force ") {
+		t.Fatalf("the refusal names the command %q, want balancer drain --force with the server", command)
+	}
+	drain := proc.Start(t, proc.Spec{
+		Name: "drain", Path: proc.Program(t, "balancer"), Args: strings.Fields(command)[1:],
+		Env: []string{"HALLEY_ADMIN=" + strings.TrimPrefix(admin, "http://"), "HALLEY_ADMIN_TOKEN=" + token},
+	})
+	if code := drain.Wait(proc.Patience); code != 0 {
+		t.Errorf("%s ended with %d: %s", command, code, drain.Log())
 	}
 }

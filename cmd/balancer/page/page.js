@@ -82,11 +82,21 @@ function sure(question, word, act, { offersKeep = false } = {}) {
   dialog.showModal();
 }
 
+// shellWord quotes a text if a shell would not take it as one plain word.
+const shellWord = (text) => /^[\w.:/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
 // confirmDrain asks whether and how to drain the server whose admin routes begin with path.
-function confirmDrain(called, path) {
-  const drain = () => {
+function confirmDrain(name, called, path) {
+  const drain = async () => {
     const keepsClients = $('drain-kind').querySelector(':checked').value === 'keep';
-    return ask(`${path}drain${keepsClients ? '?keep=true' : ''}`, { method: 'POST' });
+    try {
+      await ask(`${path}drain${keepsClients ? '?keep=true' : ''}`, { method: 'POST' });
+    } catch (error) {
+      const isLastServer = error.message.includes('no other comet accepts new sessions');
+      if (!isLastServer) throw error;
+      const command = `balancer drain --force ${keepsClients ? '--keep ' : ''}${shellWord(name)}`;
+      throw new Error(`No other server accepts new sessions, so new users would have nowhere to go. To drain this server anyway, run:\n${command}`);
+    }
   };
   sure(`Drain ${called}? It will get no new users until you undrain it.`, 'Drain', drain, { offersKeep: true });
 }
@@ -213,7 +223,7 @@ function comet(c, now, latest) {
   const path = `/comets/${encodeURIComponent(c.name)}/`;
   button.onclick = () => drains
     ? sure(`Send new sessions to ${called} again? Clients that have moved stay where they are.`, 'Undrain', () => ask(`${path}undrain`, { method: 'POST' }))
-    : confirmDrain(called, path);
+    : confirmDrain(c.name, called, path);
   return [key, row];
 }
 

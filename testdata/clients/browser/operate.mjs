@@ -87,9 +87,13 @@ try {
   await row.locator('button').press('Enter');
   assert.equal(await page.inputValue('#drain-kind :checked'), 'move', 'the dialog remembers the choice of an earlier drain');
   await page.keyboard.press('Enter');
-  await page.locator('#ask[open] #said', { hasText: 'no other' }).waitFor();
+  await page.locator('#ask[open] #said', { hasText: 'No other server' }).waitFor();
   await page.locator('#ask button.do:focus').waitFor();
-  await step('refused');
+  const command = (await page.textContent('#said')).split('\n').at(-1);
+  await step('refused', { command });
+  await page.check('#drain-kind [value=keep]');
+  await page.click('#ask button.do');
+  await page.locator('#said', { hasText: command.replace('--force', '--force --keep') }).waitFor();
 
   await checkOverviews(browser, base);
 
