@@ -143,10 +143,11 @@ await api(
     'publish',
     seeds.map((data) => ({channel: '/rooms/busy', data})),
 );
-await bob.page.goto(`${origin}/#/rooms/busy`);
-await bob.shows('#outbox small', [UNCONFIRMED]);
 await bob.page.unrouteAll();
-await retryAll(bob);
+await bob.page.goto('about:blank'); // A new page has no subscription that could still bring the line.
+await bob.page.goto(`${origin}/#/rooms/busy`);
+await bob.shows('#messages span', seeds.slice(-20));
+await bob.page.getByRole('button', {name: 'Retry'}).click();
 await bob.shows('#outbox li', []);
 assert.equal((await stored('busy')).length, 1 + seeds.length);
 await passed('a retry finds its line in the history', bob);
