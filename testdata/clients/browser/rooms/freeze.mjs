@@ -153,12 +153,14 @@ assert.equal((await stored('busy')).length, 1 + seeds.length);
 await passed('a retry finds its line in the history', bob);
 
 await enterEmpty(bob, 'offline');
-await bob.page.context().setOffline(true);
-await bob.shows('#status', ['Connecting…']);
+await bob.page.route('**/cometd**', (route) => {
+    const isLine = /Never sent|Not wanted|service\/roll/.test(route.request().postData() ?? '');
+    return isLine ? route.abort() : route.continue();
+});
 for (const line of ['Never sent', '/roll', 'Not wanted']) await bob.say(line);
-await bob.page.goto('about:blank');
-await bob.page.context().setOffline(false);
-await bob.page.goto(`${origin}/#/rooms/offline`);
+await bob.shows('#outbox small', [UNCONFIRMED, UNCONFIRMED, UNCONFIRMED]);
+await bob.page.unrouteAll();
+await bob.page.reload();
 await bob.shows('#history, #outbox small', [COMPLETE, UNCONFIRMED, UNCONFIRMED, UNCONFIRMED]);
 await bob.page.getByRole('button', {name: 'Dismiss'}).last().click();
 await retryAll(bob);
