@@ -63,6 +63,8 @@ func TestEverythingHasOneVersion(t *testing.T) {
 		{"deploy/helm/halley/Chart.yaml", `(?m)^version: (.*)`},
 		{"deploy/helm/halley/Chart.yaml", `(?m)^appVersion: (.*)`},
 		{"comet/js/package.json", `"version": "(.*)"`},
+		{"comet/java/pom.xml", `<artifactId>halley</artifactId>\s*<version>(.*)</version>`},
+		{"docs/java.md", `<artifactId>halley</artifactId>\s*<version>(.*?)</version>`},
 	} {
 		text, err := os.ReadFile("../../../" + c.file)
 		if err != nil {
