@@ -226,6 +226,20 @@ func TestRemovedClientIsToldUntilItAnswers(t *testing.T) {
 	})
 }
 
+func TestRemovalEndsTheSessionOfAClientThatDeclinesNotices(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplicationWithTokens(t)
+		handshake := `{"channel":"/meta/handshake","ext":{"halley.session":{"notices":false},"token":"` + tokenOf("ann", "", time.Hour) + `"}}`
+		replies, _ := bayeux.Parse([]byte(a.post(handshake, `"senders":true`)))
+		v := visit(replies[0].ClientID)
+		a.post(v.connect(), succeeded)
+		a.post(v.subscribe("/rooms/1"), succeeded)
+		a.node.Seti().RemoveFrom(a.t.Context(), "ann", "/rooms/1")
+		a.isAlive(v, false)
+	})
+}
+
 func TestNoticeDoesNotFollowANewSubscribe(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {

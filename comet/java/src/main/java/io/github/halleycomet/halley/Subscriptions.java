@@ -191,7 +191,8 @@ final class Subscriptions implements ClientSession.Extension {
       session = null;
       // The ext may be the application's own map, which the client uses for every handshake.
       Map<Object, Object> ext = new HashMap<>(Fields.object(message, Message.EXT_FIELD));
-      ext.put(SESSION, new HashMap<>());
+      // On a WebSocket the client would discard the notice of a removal, so the session must end.
+      ext.put(SESSION, Collections.singletonMap("notices", false));
       message.put(Message.EXT_FIELD, ext);
     } else if (Channel.META_DISCONNECT.equals(channel)) {
       session = null;
@@ -258,11 +259,8 @@ final class Subscriptions implements ClientSession.Extension {
         refuse(each, error);
       }
     } else if (named != null && session != null && session.subscribed.get(name) == named) {
-      boolean isRemoval = Channel.META_UNSUBSCRIBE.equals(channel) && reply.getId() == null;
       boolean isAccepted = Channel.META_SUBSCRIBE.equals(channel) && reply.isSuccessful();
-      if (isRemoval) {
-        refuse(name, error);
-      } else if (isAccepted && marksOf(reply).isEmpty()) {
+      if (isAccepted && marksOf(reply).isEmpty()) {
         named.takePlainReply();
       }
     }

@@ -66,7 +66,7 @@ public class LoginTest {
     Message second = rig.sent.get(0);
     assertEquals("t2", second.getExt().get("token"));
     assertEquals("x", second.getExt().get("app"));
-    assertTrue(second.getExt().containsKey("halley.session"));
+    assertEquals("{notices=false}", String.valueOf(second.getExt().get("halley.session")));
     rig.admit(true);
     rig.take("subscribe");
     rig.expect();

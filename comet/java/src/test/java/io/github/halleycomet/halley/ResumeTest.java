@@ -189,14 +189,6 @@ public class ResumeTest {
   }
 
   @Test
-  public void removalIsReported() {
-    subscribe("/a", 1, rig.reader());
-    rig.push(
-        "'channel':'/meta/unsubscribe','subscription':'/a','successful':false,'error':'403:removed:x'");
-    rig.expect("refused 403:removed:x");
-  }
-
-  @Test
   public void connectNamesAPositionUntilItIsAnswered() {
     subscribe("/a", 1, rig.reader());
     push("/a", 1, 11);
