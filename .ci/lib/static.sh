@@ -40,7 +40,7 @@ javascript() {
 	.ci/js/node_modules/.bin/biome lint --error-on-warnings --config-path .ci/js cmd/balancer/page/*.js || status=1
 	.ci/js/node_modules/.bin/biome check --error-on-warnings --config-path .ci/js comet/js/{src,build.mjs,halley.d.ts,halley.d.mts} testdata/clients/resume \
 		testdata/clients/browser/{rooms,page.mjs,read.mjs,webapp.mjs} testdata/clients/{combinations,faye-redis}/*.js testdata/webapp/www/chat.js \
-		examples/rooms/public/app.js testdata/clients/{audit,relay/server.mjs} testdata/clients/react/app/{main.tsx,vite.config.js} || status=1
+		examples/rooms/public/{app,outbox}.js testdata/clients/{audit,relay/server.mjs} testdata/clients/react/app/{main.tsx,vite.config.js} || status=1
 	return $status
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Release is the version that these sources are, or will become. The changelog, the chart and the npm package have the same.
+// Release is the version that these sources are, or will become. The changelog, the chart, the npm package and the Maven module have the same.
 const Release = "0.12.0"
 
 // pseudoVersion matches the end of the version that Go gives to a commit without a tag.
