@@ -27,6 +27,7 @@ func TestClients(t *testing.T) {
 	group.Run("faults", func(t *testing.T) { faults(t, h, newSite(t, uncompressed, nil), "") })
 	group.Run("lost answer", func(t *testing.T) { lostAnswer(t, h) })
 	group.Run("gaps", func(t *testing.T) { gaps(t, h) })
+	group.Run("gap in a session", func(t *testing.T) { gapInASession(t, h) })
 	group.Run("replay ids", func(t *testing.T) { replayIDs(t, h) })
 	group.Wait()
 }

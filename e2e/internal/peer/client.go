@@ -33,7 +33,7 @@ type Options struct {
 	// java-client, or resume for jsforce.
 	Project string
 	// Library chooses cometd, faye or halley in a host of the project combinations. Such a client's page logs in at the
-	// URL Login, if that is set.
+	// URL Login, if that is set. In a host of the project resume, halley is the client of halley.js's connect.
 	Library, Login string
 	// URL is the Bayeux endpoint; Transport is one of those above; Local is the address
 	// that its connections leave from, which the Java client and a browser's tab do not choose.

@@ -3,6 +3,7 @@
 
 // Clients of all libraries in one process, with halley.js at hand. ../README.md has the commands and events.
 
+const {createRequire} = require('node:module');
 const load = require('./libraries.js');
 const runner = require('../runner.cjs');
 
@@ -45,6 +46,30 @@ function salesforce(opts, emit) {
     };
 }
 
+/**
+ * Drives the client of halley.js's connect.
+ * @param {{url: string, transport: string}} opts @param {Emit} emit @param {any} halley
+ */
+function connect(opts, emit, halley) {
+    /** @type {import('../../../comet/js/halley.js').Client} */
+    const client = halley.connect({
+        url: opts.url,
+        transports: [opts.transport],
+        WebSocket: createRequire(require.resolve('../node9/package.json'))('ws'),
+        onGap: (/** @type {any} */ gap) => emit('gap', {channel: gap.subscription, error: gap.reason}),
+    });
+    return {
+        /** @param {{channel: string}} command */
+        subscribe({channel}) {
+            client.subscribe(channel, (message) => emit('message', {channel: message.channel, data: message.data}), {
+                onSubscribed: () => emit('subscribed', {channel, ok: true}),
+                onError: ({message}) => emit('subscribed', {channel, ok: false, error: message}),
+            });
+        },
+        disconnect: () => client.close(),
+    };
+}
+
 load({cookies: runner.cookies()}).then((libraries) => {
     /** @param {unknown} _ @param {{library: string, url: string, transport: string, script?: string}} opts
      * @param {Emit} emit */
@@ -52,7 +77,11 @@ load({cookies: runner.cookies()}).then((libraries) => {
         if (opts.library === 'resume') {
             return salesforce(opts, emit);
         }
-        Object.assign(globalThis, {Halley: require(opts.script || '../../../comet/js')});
+        const Halley = require(opts.script || '../../../comet/js');
+        if (opts.library === 'halley') {
+            return connect(opts, emit, Halley);
+        }
+        Object.assign(globalThis, {Halley});
         const driver = opts.library === 'faye' ? require('../faye.cjs') : require('../cometd.cjs');
         return driver(libraries[opts.library], opts, emit);
     };
