@@ -28,6 +28,12 @@ type Event struct {
 	OortID    string          `json:"oortId"`
 	Advice    json.RawMessage `json:"advice"`
 	Ext       json.RawMessage `json:"ext"`
+
+	// The readers of the project java-resume add these.
+	Subscription string `json:"subscription"`
+	Position     uint64 `json:"position"`
+	Sender       string `json:"sender"`
+	Micros       int64  `json:"micros"`
 }
 
 // events collects what one process tells.

@@ -101,6 +101,14 @@ func Trusting(tb testing.TB, certificates ...string) (flags []string) {
 func (h *Host) Open(tb testing.TB, o Options) *Client {
 	tb.Helper()
 	dir(tb, o.Project)
+	return h.open(tb, o, map[string]any{"cmd": "open", "library": cmp.Or(o.Library, o.Project), "url": o.URL, "transport": o.Transport,
+		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume,
+		"script": o.Script, "local": o.Local, "login": o.Login})
+}
+
+// open adds a tab, and sends its first command.
+func (h *Host) open(tb testing.TB, o Options, first map[string]any) *Client {
+	tb.Helper()
 	c := &Client{Name: o.Name(), Project: o.Project, tb: tb}
 	h.mu.Lock()
 	id := fmt.Sprintf("%d %s", len(h.tabs)+1, c.Name)
@@ -127,9 +135,7 @@ func (h *Host) Open(tb testing.TB, o Options) *Client {
 			}
 		}
 	})
-	c.tell(map[string]any{"cmd": "open", "library": cmp.Or(o.Library, o.Project), "url": o.URL, "transport": o.Transport,
-		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume,
-		"script": o.Script, "local": o.Local, "login": o.Login})
+	c.tell(first)
 	return c
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -125,7 +124,7 @@ func (p *project) install(path string) error {
 		return err
 	}
 	defer unlock()
-	want, err := readFiles(os.DirFS(path), p.sums)
+	want, err := readFiles(path, p.sums)
 	if err != nil {
 		return err
 	}
@@ -158,14 +157,14 @@ func (p *project) runTune(path string) {
 }
 
 // readFiles joins the content of the files that match the patterns.
-func readFiles(folder fs.FS, patterns []string) (all []byte, err error) {
+func readFiles(folder string, patterns []string) (all []byte, err error) {
 	for _, pattern := range patterns {
-		names, _ := fs.Glob(folder, pattern)
+		names, _ := filepath.Glob(filepath.Join(folder, pattern))
 		if len(names) == 0 {
 			return nil, fmt.Errorf("no file matches %s", pattern)
 		}
 		for _, name := range names {
-			text, err := fs.ReadFile(folder, name)
+			text, err := os.ReadFile(name)
 			if err != nil {
 				return nil, err
 			}
