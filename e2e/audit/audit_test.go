@@ -60,7 +60,9 @@ func faultsFor(length time.Duration) story {
 
 func audit(t *testing.T, seed uint64, cometds []string, events story) {
 	needClients(t)
-	withBrowser := seed%4 == 1 // a browser is costly
+	java := javaVariantFor(seed, cometds)
+	peer.JavaResumeProgram(t, java) // It is built before the servers start.
+	withBrowser := seed%4 == 1      // a browser is costly
 	if withBrowser {
 		proc.KeepsInterfaces(t)
 	}
@@ -77,7 +79,7 @@ func audit(t *testing.T, seed uint64, cometds []string, events story) {
 	default:
 		s.startServers()
 	}
-	devices := newDevices(s, l, random, cometds, withBrowser)
+	devices := newDevices(s, l, random, cometds, java, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {
 		d.start()
@@ -109,6 +111,16 @@ func audit(t *testing.T, seed uint64, cometds []string, events story) {
 	}
 	t.Logf("seed %d: %d faults, %d sessions, %d messages in the log, %d calls of %d callbacks",
 		seed, faults, l.sessions.Load(), len(run.Log), calls, len(run.Callbacks))
+}
+
+// javaVariantFor lets the seeds take turns with the versions of CometD's Java client, in the audits that have several of its
+// JavaScript client too.
+func javaVariantFor(seed uint64, cometds []string) string {
+	if len(cometds) == 1 {
+		return peer.JavaResume
+	}
+	all := append([]string{peer.JavaResume}, peer.OtherJavaResume...)
+	return all[seed%uint64(len(all))]
 }
 
 // awaitVerdict returns when there are no findings, or they have stopped getting fewer. Until then, what is missing may be

@@ -52,12 +52,15 @@ var interests = [][]string{
 }
 
 // newDevices gives the applications in Node the projects of CometD's client by turns.
-func newDevices(s *site, l *ledger, random *rand.Rand, cometds []string, withBrowser bool) []device {
+func newDevices(s *site, l *ledger, random *rand.Rand, cometds []string, javaVariant string, withBrowser bool) []device {
 	turn := random.IntN(12)
 	app := func(library, transport string) *application {
 		turn++
 		a := &application{Library: library, Transport: transport, Ack: random.IntN(2) == 0, link: cut.New(s.t, s.balancer.addr)}
 		a.Habit = []string{plain, staggered, effect}[turn%3]
+		if library == "java" {
+			a.Habit = plain // The extension decides when to subscribe.
+		}
 		a.Name, a.URL = fmt.Sprintf("%s-%s-%s-%d", library, transport, a.Habit, turn), "http://"+a.link.Addr()+cloud.Path
 		s.balancer.front = append(s.balancer.front, a.link)
 		return a
@@ -73,6 +76,11 @@ func newDevices(s *site, l *ledger, random *rand.Rand, cometds []string, withBro
 			app("faye", socket), app("faye", poll), app("halley", poll), app("halley", socket)),
 		newGoProgram(s, l, app("go", poll)),
 	}
+	javaApps := []*application{app("java", socket), app("java", socket), app("java", poll), app("java", poll)}
+	for i, a := range javaApps {
+		a.Ack = i%2 == 1
+	}
+	devices = append(devices, newJavaProgram(s, l, javaVariant, javaApps...))
 	if withBrowser {
 		devices = append(devices, newChromium(s, l, script, app("node9", socket), app("node9", poll), app("faye", socket),
 			app("halley", socket), app("halley", poll)))
