@@ -190,6 +190,16 @@ groups:
         annotations:
           summary: "The store's disk at {{ $labels.instance }} is over 90 % full."
 
+      - alert: HalleyBackupsStopped
+        # The job scrapes a node exporter that reads /var/lib/halley-backup. A machine without any backup counts too.
+        expr: |
+          up{job=~".*halley-backup.*"} == 1
+          unless on (job, instance) time() - node_textfile_mtime_seconds{file=~".*halley-backup.prom"} < 26 * 3600
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "The machine of {{ $labels.instance }} has made no backup in the last 26 hours."
+
       - alert: HalleyReloadFailed
         expr: halley_config_last_reload_success == 0
         for: 1m

@@ -470,3 +470,27 @@ tests:
           - exp_labels: {job: halley, instance: a, file: rules, severity: warning}
             exp_annotations: {summary: "a cannot reload its rules. Its log has the error."}
       - {alertname: HalleyAccessReloadFailed, eval_time: 45m}
+
+  # The last backup of a turns 26 hours old at minute 10, and b has none before minute 30. The job of c is not for backups.
+  - interval: 1m
+    input_series:
+      - series: up{job="halley-backup",instance="a"}
+        values: 1x60
+      - series: node_textfile_mtime_seconds{job="halley-backup",instance="a",file="/var/lib/halley-backup/halley-backup.prom"}
+        values: -93000x29 1800x30
+      - series: up{job="halley-backup",instance="b"}
+        values: _x10 1x50
+      - series: node_textfile_mtime_seconds{job="halley-backup",instance="b",file="halley-backup.prom"}
+        values: _x30 1800x30
+      - series: up{job="halley",instance="c"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: HalleyBackupsStopped, eval_time: 9m}
+      - alertname: HalleyBackupsStopped
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley-backup, instance: a, severity: warning}
+            exp_annotations: {summary: "The machine of a has made no backup in the last 26 hours."}
+          - exp_labels: {job: halley-backup, instance: b, severity: warning}
+            exp_annotations: {summary: "The machine of b has made no backup in the last 26 hours."}
+      - {alertname: HalleyBackupsStopped, eval_time: 45m}

@@ -28,13 +28,8 @@ func blockOf(t *testing.T, page, text string) string {
 
 func TestNightlyBackupWithSystemd(t *testing.T) {
 	t.Parallel()
-	testenv.Need(t, "systemd")
-	units, state, comet := t.TempDir(), t.TempDir(), proc.Program(t, "comet")
-	service := unit(write(t, units, "halley-backup.service", blockOf(t, "systemd.md", "# halley-backup.service")))
-	timer := write(t, units, "halley-backup.timer", blockOf(t, "systemd.md", "# halley-backup.timer"))
-	if out := run(t, "systemd-analyze", "verify", string(service), timer); strings.Contains(out, "halley-") {
-		t.Error(out)
-	}
+	state, comet := t.TempDir(), proc.Program(t, "comet")
+	service := unit(folder + "systemd/halley-backup.service")
 
 	// The test stands in for systemd, with another directory for /var/lib.
 	addr := testenv.Addr(t)
@@ -42,8 +37,8 @@ func TestNightlyBackupWithSystemd(t *testing.T) {
 	proc.Until(t, proc.Patience, "a publish", func() error { return exec.Command(comet, "pub", "http://"+addr+"/cometd", "/d", "1").Run() })
 	backups := filepath.Join(state, service.value(t, "StateDirectory"))
 	must(t, os.Mkdir(backups, 0o755))
-	command := strings.NewReplacer("$$", "$", "%%", "%", "/var/lib", state).Replace(service.value(t, "ExecStart"))
-	run(t, "env", "PATH="+filepath.Dir(comet)+":"+os.Getenv("PATH"), "sh", "-c", command)
+	command := strings.NewReplacer("$$", "$", "%%", "%", "/var/lib", state, "/usr/local/bin/comet", comet).Replace(service.value(t, "ExecStart"))
+	run(t, "sh", "-c", command)
 	files, _ := filepath.Glob(backups + "/???.backup")
 	if len(files) != 1 || !strings.Contains(run(t, comet, "store-check", files[0]), "positions:") {
 		t.Errorf("got the files %v, want one with messages", files)

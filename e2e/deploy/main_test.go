@@ -9,7 +9,7 @@
 //   - Chart, its pods without Kubernetes: they run as processes with their own commands, variables, user, addresses and a read-only root
 //     (cluster_linux_test.go). Three rolling restarts change the keys under comet chaos --resume, which misses nothing.
 //   - Units: systemd-analyze verifies them, and their commands start, stop and fail with the test's NOTIFY_SOCKET.
-//     No systemd runs them, so its restarts and their sandbox are not tested.
+//     Package machines runs them under a real systemd.
 //   - Alerts: promtool makes each fire and stop. That does not show whether the thresholds suit a load.
 //   - Dashboard: each query returns data from a Prometheus that scrapes those pods. How Grafana draws it is not tested.
 package deploy
