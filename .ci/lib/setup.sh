@@ -17,7 +17,7 @@ install() {
 	local status=0
 	require=root,files,node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python,zsh
 	if $full; then
-		require+=,rpm,dpkg,redis,kubernetes,pods,history
+		require+=,rpm,dpkg,redis,kubernetes,pods,history,machines
 	fi
 	(go version && go mod download && install_linter) &
 	local linter=$!
@@ -50,6 +50,7 @@ install_packages() {
 	lacks zsh pkill && packages+=(zsh procps)
 	$full && lacks rpm && packages+=(rpm)
 	$full && lacks containerd runc conntrack /usr/lib/cni/bridge && packages+=(containerd runc conntrack containernetworking-plugins)
+	$full && lacks mmdebstrap systemd-nspawn && packages+=(mmdebstrap systemd-container debian-archive-keyring)
 	$full && lacks redis-server && packages+=(redis-server)
 	lacks systemd-analyze && packages+=(systemd)
 	lacks openssl && packages+=(openssl)
