@@ -9,7 +9,7 @@ description: |-
   The programs balancer and comet, with units for systemd.
 recommends: [ca-certificates]
 overrides:
-  deb: {depends: [passwd]}
+  deb: {depends: [passwd, procps]}
   rpm: {depends: [/usr/sbin/useradd]}
 contents:
   - {src: dist/work/bin/*, dst: /usr/bin/, file_info: {mode: 0755}}

@@ -22,7 +22,7 @@ func TestEachAlertIsTestedAndExplained(t *testing.T) {
 	t.Parallel()
 	alerts := parse(t, read(t, folder+"prometheus/alerts.yaml"))[0].Get("groups.0.rules.#.alert")
 	tests := parse(t, read(t, folder+"prometheus/alerts_test.yaml"))[0].Get("tests.#.alert_rule_test|@flatten")
-	page := read(t, "../../docs/reference/troubleshooting.md") + read(t, "../../docs/reference/systemd.md")
+	page := read(t, "../../docs/reference/troubleshooting.md")
 	if len(alerts.Array()) == 0 {
 		t.Fatal("no alerts")
 	}
@@ -35,7 +35,7 @@ func TestEachAlertIsTestedAndExplained(t *testing.T) {
 			t.Errorf("%s is not tested before, during and after its fault: %v", name, firing)
 		}
 		if !strings.Contains(page, "`"+name+"`") {
-			t.Errorf("%s is in neither troubleshooting.md nor systemd.md", name)
+			t.Errorf("%s is not in troubleshooting.md", name)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func checkRPM(t *testing.T) {
 		sh.expect(query+`--qf '%{VERSION} %{ARCH}'`, cli.Release+" "+arch)
 		// "cn" is a file of settings that an upgrade does not replace.
 		sh.expect(query+`--qf '[%{FILEFLAGS:fflags} %{FILENAMES}\n]' | grep -c '^cn /etc/halley/'`, "3")
-		sh.expect(query+`--list | grep -cE '^/usr/(bin|lib/systemd/system)/'`, "6")
+		sh.expect(query+`--list | grep -cE '^/usr/(bin|lib/systemd/system)/'`, "9")
 		sh.expect(query+`--list | grep -c /THIRD-PARTY-NOTICES.txt`, "1")
 		sh.run(query + `--scripts | grep useradd`)
 	}
