@@ -1,8 +1,8 @@
 package io.github.halleycomet.halley;
 
 import java.util.Queue;
-import java.util.concurrent.ConcurrentLinkedQueue;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 
@@ -10,8 +10,12 @@ import java.util.logging.Logger;
 final class Calls {
   static final Logger LOG = Logger.getLogger("io.github.halleycomet.halley");
 
-  private final Queue<Runnable> waiting = new ConcurrentLinkedQueue<>();
-  private final AtomicBoolean isRunning = new AtomicBoolean();
+  private static final int ROOM = 1000;
+
+  private final Queue<Runnable> waiting = new LinkedBlockingQueue<>();
+
+  /** The thread that makes a call holds it. Only {@link #awaitRoom} waits for it. */
+  private final ReentrantLock turn = new ReentrantLock();
 
   void add(Runnable call) {
     waiting.add(call);
@@ -19,7 +23,7 @@ final class Calls {
 
   /** Makes the waiting calls, or leaves them to the thread that is doing so. */
   void run() {
-    while (!waiting.isEmpty() && isRunning.compareAndSet(false, true)) {
+    while (!waiting.isEmpty() && !turn.isHeldByCurrentThread() && turn.tryLock()) {
       try {
         Runnable call = waiting.poll();
         if (call != null) {
@@ -28,8 +32,20 @@ final class Calls {
       } catch (Throwable failure) {
         LOG.log(Level.WARNING, "a call to a reader or to the client failed", failure);
       } finally {
-        isRunning.set(false);
+        turn.unlock();
       }
+    }
+  }
+
+  /**
+   * Waits while another thread is far behind with the calls. Otherwise a slow reader on that thread
+   * would not slow the transport, and a whole backlog would gather in memory.
+   */
+  void awaitRoom() {
+    while (waiting.size() > ROOM && !turn.isHeldByCurrentThread()) {
+      turn.lock();
+      turn.unlock();
+      run();
     }
   }
 }

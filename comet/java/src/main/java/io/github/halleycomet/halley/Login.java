@@ -31,10 +31,12 @@ final class Login implements ClientSession.Extension {
 
   /** Reports whether a message is a reply to a handshake after which CometD's client stops. */
   static boolean isRefusal(Message reply) {
+    return Channel.META_HANDSHAKE.equals(reply.getChannel()) && isFinalFailure(reply);
+  }
+
+  static boolean isFinalFailure(Message reply) {
     Object advice = Fields.object(reply, Message.ADVICE_FIELD).get(Message.RECONNECT_FIELD);
-    return Channel.META_HANDSHAKE.equals(reply.getChannel())
-        && !reply.isSuccessful()
-        && Message.RECONNECT_NONE_VALUE.equals(advice);
+    return !reply.isSuccessful() && Message.RECONNECT_NONE_VALUE.equals(advice);
   }
 
   /** Reports whether the refusal that is being passed on is followed by another handshake. */

@@ -33,9 +33,11 @@ public interface Reader {
   void onGap(String reason);
 
   /**
-   * Learns that the subscription has ended, because the server has refused it or the login.
+   * Learns that the subscription has ended, because the server has refused it or the login, or has
+   * disconnected the client for good.
    *
-   * @param error the server's error, such as "403:denied_by_not_granting:subscribe_denied"
+   * @param error the server's error, such as "403:denied_by_not_granting:subscribe_denied", or
+   *     "disconnected"
    */
   void onRefused(String error);
 }

@@ -161,6 +161,10 @@ final class Subscriptions implements ClientSession.Extension {
     }
     if (reply.isSuccessful()) {
       subscription.failures = 0;
+      if (marksOf(reply).isEmpty()) {
+        subscription.takePlainReply();
+      }
+      takeMarks(reply, null);
       release(asked, name);
       return;
     }
@@ -243,9 +247,6 @@ final class Subscriptions implements ClientSession.Extension {
 
   private void takeReply(Message reply) {
     String channel = reply.getChannel();
-    String name = Fields.text(reply, Message.SUBSCRIPTION_FIELD);
-    String error = Fields.text(reply, Message.ERROR_FIELD);
-    Subscription named = wanted.get(name);
     if (Channel.META_HANDSHAKE.equals(channel) && reply.isSuccessful()) {
       session = new Session();
       isComet = Boolean.TRUE.equals(Fields.object(extOf(reply), SESSION).get("senders"));
@@ -254,17 +255,24 @@ final class Subscriptions implements ClientSession.Extension {
       }
     } else if (Channel.META_CONNECT.equals(channel) && reply.isSuccessful()) {
       reporting.clear();
+      takeMarks(reply, null);
     } else if (Login.isRefusal(reply) && !login.willRetry()) {
-      for (String each : new ArrayList<>(wanted.keySet())) {
-        refuse(each, error);
-      }
-    } else if (named != null && session != null && session.subscribed.get(name) == named) {
-      boolean isAccepted = Channel.META_SUBSCRIBE.equals(channel) && reply.isSuccessful();
-      if (isAccepted && marksOf(reply).isEmpty()) {
-        named.takePlainReply();
-      }
+      refuseAll(Fields.text(reply, Message.ERROR_FIELD));
+    } else if (session != null && stopsClient(reply)) { // The application has not asked for it.
+      refuseAll("disconnected");
     }
-    takeMarks(reply, null);
+  }
+
+  private static boolean stopsClient(Message reply) {
+    return Channel.META_DISCONNECT.equals(reply.getChannel())
+        || Channel.META_CONNECT.equals(reply.getChannel()) && Login.isFinalFailure(reply);
+  }
+
+  private void refuseAll(String error) {
+    session = null;
+    for (String name : new ArrayList<>(wanted.keySet())) {
+      refuse(name, error);
+    }
   }
 
   /** Takes the messages with marks. All others reach their readers through the client. */
@@ -274,6 +282,7 @@ final class Subscriptions implements ClientSession.Extension {
       return true;
     }
     update(() -> takeMarks(message, message));
+    deliveries.awaitRoom();
     return false;
   }
 
