@@ -7,6 +7,7 @@ import static org.junit.Assert.assertTrue;
 import java.io.IOException;
 import java.util.Collections;
 import org.cometd.bayeux.Message;
+import org.cometd.bayeux.client.ClientSessionChannel.MessageListener;
 import org.junit.Test;
 
 public class LoginTest {
@@ -15,14 +16,17 @@ public class LoginTest {
 
   private int calls;
   private boolean backendIsDown;
+  private boolean isAnonymous;
+  private Runnable duringCall = () -> {};
   private final Rig rig = new Rig(this::token);
 
   private String token() throws IOException {
     calls++;
+    duringCall.run();
     if (backendIsDown) {
       throw new IOException("the backend is down");
     }
-    return "t" + calls;
+    return isAnonymous ? null : "t" + calls;
   }
 
   @Test
@@ -70,6 +74,43 @@ public class LoginTest {
     rig.admit(true);
     rig.take("subscribe");
     rig.expect();
+  }
+
+  @Test
+  public void refusedTokenIsNotSentAgainForAnAnonymousUser() {
+    rig.client.handshake();
+    rig.reply(rig.take("handshake"), DENIED);
+    isAnonymous = true;
+    assertFalse(rig.take("handshake").getExt().containsKey("token"));
+  }
+
+  @Test
+  public void secondRefusalIsFollowedByAPause() {
+    rig.client.handshake();
+    rig.reply(rig.take("handshake"), DENIED);
+    rig.reply(rig.take("handshake"), DENIED);
+    rig.advance(999);
+    rig.expectNo("handshake");
+    rig.advance(1);
+    rig.take("handshake");
+  }
+
+  @Test
+  public void disconnectDuringTheFunctionDropsTheHandshake() {
+    duringCall = rig.client::disconnect;
+    rig.client.handshake();
+    rig.expectNo("handshake");
+    assertEquals(1, calls);
+  }
+
+  @Test
+  public void listenerMayDisconnectAtARefusal() {
+    MessageListener giveUp = (channel, reply) -> rig.client.disconnect();
+    rig.client.getChannel("/meta/handshake").addListener(giveUp);
+    rig.client.handshake();
+    rig.reply(rig.take("handshake"), DENIED);
+    rig.advance(60_000);
+    rig.expectNo("handshake");
   }
 
   @Test

@@ -258,9 +258,109 @@ public class ResumeTest {
   }
 
   @Test
+  public void unsubscribeDropsADeliveryThatWaits() {
+    subscribe("/a", 1, rig.reader());
+    Runnable queueAndUnsubscribe =
+        () -> {
+          push("/a", 1, 12);
+          rig.resume.unsubscribe("/a");
+        };
+    subscribe("/*", 2, rig.reader(queueAndUnsubscribe));
+    push("/*", 2, 11);
+    rig.expect("m@11");
+  }
+
+  @Test
+  public void refusalOfAReplacedSubscriptionSparesTheNewOne() {
+    rig.resume.subscribe("/a", Start.now(), rig.reader());
+    rig.resume.subscribe("/a", Start.after(2), rig.reader());
+    rig.reply(rig.take("subscribe"), "'successful':false,'error':'403:no:subscribe_denied'");
+    expectMark(rig.take("subscribe"), 2, "'position':2");
+    rig.expect();
+  }
+
+  @Test
+  public void lateRefusalOfAnEndedSessionIsIgnored() {
+    rig.resume.subscribe("/a", Start.now(), rig.reader());
+    Message late = rig.take("subscribe");
+    rig.reply(subscribeOfNextSession(true), OK + "," + mark("/a", 1, "'position':10"));
+    rig.reply(late, "'successful':false,'error':'403:no:subscribe_denied'");
+    push("/a", 1, 11);
+    rig.expect("m@11");
+  }
+
+  @Test
+  public void eachTemporaryErrorIsRepeated() {
+    String[] errors = {"403::subscribe_failed", "402:", "408:", "503:", "403:backend_unavailable:"};
+    rig.resume.subscribe("/a", Start.now(), rig.reader());
+    for (String error : errors) {
+      rig.reply(rig.take("subscribe"), "'successful':false,'error':'" + error + "'");
+      rig.advance(16_000);
+      rig.expect();
+    }
+    rig.take("subscribe");
+  }
+
+  @Test
+  public void pausesGrowAndBeginAnewAfterASuccess() {
+    rig.resume.subscribe("/a", Start.now(), rig.reader());
+    for (long longest = 500; longest <= 16_000; longest *= 2) {
+      rig.lose(rig.take("subscribe"));
+      rig.advance(longest / 2);
+      rig.expectNo("subscribe");
+      rig.advance(longest / 2);
+    }
+    rig.reply(rig.take("subscribe"), OK);
+    rig.lose(subscribeOfNextSession(true));
+    rig.advance(500);
+    rig.take("subscribe");
+  }
+
+  @Test
+  public void historyIsNotAskedForAfterPlainMessages() {
+    rig.resume.subscribe("/a", Start.last(20), rig.reader());
+    rig.reply(rig.take("subscribe"), OK);
+    assertTrue(marksOf(subscribeOfNextSession(true)).isEmpty());
+  }
+
+  @Test
+  public void refusedHandshakeIsFinalWithoutATokenFunction() {
+    subscribe("/a", 1, rig.reader());
+    rig.endSession();
+    String denied = "'successful':false,'error':'403::no','advice':{'reconnect':'none'}";
+    rig.reply(rig.take("handshake"), denied);
+    rig.expect("refused 403::no");
+  }
+
+  @Test
+  public void handshakeThatTheClientRepeatsIsNoRefusal() {
+    subscribe("/a", 1, rig.reader());
+    rig.endSession();
+    String busy = "'successful':false,'error':'503::busy','advice':{'reconnect':'handshake'}";
+    rig.reply(rig.take("handshake"), busy);
+    rig.advance(5000);
+    rig.admit(true);
+    expectMark(rig.take("subscribe"), 1, "'position':10");
+    rig.expect();
+  }
+
+  @Test
+  public void replyToAPublishReachesItsCallbackDespiteAMark() {
+    subscribe("/a", 1, rig.reader());
+    AtomicBoolean isConfirmed = new AtomicBoolean();
+    rig.client.getChannel("/a").publish("m", reply -> isConfirmed.set(reply.isSuccessful()));
+    Message publish = rig.sent.get(rig.sent.size() - 1);
+    rig.reply(publish, OK + "," + mark("/a", 1, "'position':11"));
+    assertTrue(isConfirmed.get());
+    rig.expect();
+  }
+
+  @Test
   public void badArgumentsAreRefused() {
     Class<IllegalArgumentException> bad = IllegalArgumentException.class;
     assertThrows(bad, () -> Start.after(0));
+    assertThrows(bad, () -> Start.after(1L << 53));
+    assertThrows(bad, () -> Start.last(-1));
     assertThrows(bad, () -> Start.last(1001));
     assertThrows(bad, () -> rig.resume.subscribe("a", Start.now(), rig.reader()));
     assertThrows(IllegalStateException.class, () -> new Resume(rig.client));
