@@ -325,11 +325,15 @@ func (u *user) handle(m bayeux.Message) {
 	if !m.HasSuccessful || m.ExtField("halley.counted") == "true" {
 		u.received++
 	}
+	isGap := m.Channel == resume.GapChannel && !m.HasSuccessful
+	if isGap && m.Data != "null" {
+		u.w.Errorf("a gap has the data %q, want null: CometD's Java client discards a message without data", m.Data)
+	}
 	if u.tracker != nil {
 		pass, gaps := u.tracker.Receive(&m)
 		u.gaps = append(u.gaps, gaps...)
 		if !pass {
-			if m.Data != "" {
+			if m.Data != "" && !isGap {
 				u.doubles++
 			}
 			return
