@@ -26,7 +26,8 @@ async function whileFrozen(pid, act) {
 
 /** @param {string} room @returns {Promise<{id: string, text: string}[]>} */
 async function stored(room) {
-    const {messages} = await api('GET', `history?channel=/rooms/${room}`);
+    // After a freeze, each comet reconnects to the store in its own time, and the API may use another comet than the page.
+    const {messages} = await until(() => api('GET', `history?channel=/rooms/${room}`));
     return messages.map((/** @type {{data: unknown}} */ message) => message.data);
 }
 
