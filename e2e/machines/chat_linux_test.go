@@ -21,6 +21,8 @@ import (
 const (
 	siteURL = "https://chat.example.com/cometd"
 	room    = "/chat/lobby"
+
+	pageReader = "Halley's client"
 )
 
 // lines is a list that one goroutine extends while others read it.
@@ -103,7 +105,7 @@ func (c *chat) readInPage(code string) {
 	const page = `const Halley = require(process.argv[1]);
 		const fetchToken = async () => process.env.TOKEN;
 		const show = ({data}) => console.log(data);`
-	c.read("Halley's client", "node", "-e", page+code, client)
+	c.read(pageReader, "node", "-e", page+code, client)
 }
 
 // readInJava runs CometD's Java client with Halley's extension, on a WebSocket.
@@ -131,7 +133,11 @@ func (c *chat) goesOn(after string) {
 	written, want := time.Since(start), c.confirmed.list()
 	for name, shown := range c.readers {
 		proc.Until(c.t, patience, name+" has every message after "+after, func() error {
-			got := slices.DeleteFunc(shown.list(), func(text string) bool { return !slices.Contains(want, text) })
+			all := shown.list()
+			if distinct := slices.Compact(slices.Sorted(slices.Values(all))); len(distinct) < len(all) {
+				c.t.Fatalf("%s has shown a message twice: %s", name, strings.Join(all, " "))
+			}
+			got := slices.DeleteFunc(all, func(text string) bool { return !slices.Contains(want, text) })
 			if !slices.Equal(got, want) {
 				return fmt.Errorf("got %s, want %s", strings.Join(got, " "), strings.Join(want, " "))
 			}

@@ -17,7 +17,7 @@ import (
 // guide installs wait in apt's cache.
 const bootstrap = `mmdebstrap --variant=apt --include=systemd,systemd-sysv,dbus,iproute2,ca-certificates \
 	--skip=cleanup/apt --dpkgopt=force-unsafe-io \
-	--customize-hook='chroot "$1" apt-get install -qq --download-only --no-install-recommends keepalived curl prometheus prometheus-node-exporter' \
+	--customize-hook='chroot "$1" apt-get install -qq --download-only --no-install-recommends procps keepalived curl prometheus prometheus-node-exporter' \
 	--customize-hook='echo "Acquire::Retries 0;" >"$1/etc/apt/apt.conf.d/offline"' \
 	bookworm "$1"`
 

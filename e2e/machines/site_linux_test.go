@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -76,6 +77,13 @@ func TestGuideForThreeMachines(t *testing.T) {
 	s.restore(s.machines[next])
 	c.readers = map[string]*lines{}
 	c.readInPage(s.guide.blocks("Log in and chat")[1]) // The backup has only the greeting.
+	s.machines[next].await(s.guide.blocks("Log in and chat")[0]+"echo sent", "sent", 1)
+	proc.Until(t, patience, "a second greeting follows the restored one", func() error {
+		if got := c.readers[pageReader].list(); !slices.Equal(got, []string{"hello", "hello"}) {
+			return fmt.Errorf("got %q", got)
+		}
+		return nil
+	})
 }
 
 // prepare does what the reader does on their own computer.
@@ -206,7 +214,7 @@ func (s *site) logIn() *chat {
 // signToken does what the guide says of the reader's backend.
 func signToken(secret, user string) string {
 	encode := base64.RawURLEncoding.EncodeToString
-	claims := fmt.Appendf(nil, `{"sub":%q,"exp":%d}`, user, time.Now().Add(time.Hour).Unix())
+	claims := fmt.Appendf(nil, `{"sub":%q,"exp":%d}`, user, time.Now().Add(24*time.Hour).Unix())
 	signed := encode([]byte(`{"alg":"HS256"}`)) + "." + encode(claims)
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(signed))

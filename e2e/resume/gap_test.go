@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
@@ -125,7 +126,11 @@ func followInGo(t *testing.T, url, transport string) (list func() []string) {
 	var running sync.WaitGroup
 	running.Go(func() { c.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	<-connected
+	select {
+	case <-connected:
+	case <-time.After(proc.Patience):
+		t.Fatal("the Go client did not connect")
+	}
 	if err := c.Subscribe(t.Context(), everything...); err != nil {
 		t.Fatal(err)
 	}
