@@ -27,13 +27,19 @@ final class Calls {
       try {
         Runnable call = waiting.poll();
         if (call != null) {
-          call.run();
+          runLogged(call);
         }
-      } catch (Throwable failure) {
-        LOG.log(Level.WARNING, "a call to a reader or to the client failed", failure);
       } finally {
         turn.unlock();
       }
+    }
+  }
+
+  static void runLogged(Runnable call) {
+    try {
+      call.run();
+    } catch (Throwable failure) {
+      LOG.log(Level.WARNING, "a call to a reader or to the client failed", failure);
     }
   }
 

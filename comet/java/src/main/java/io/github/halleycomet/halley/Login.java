@@ -16,6 +16,9 @@ final class Login implements ClientSession.Extension {
    */
   private static final long[] PAUSES = {0, 1000, 2000, 4000, 8000, 14_000};
 
+  /** How many milliseconds the client gets to finish a change of its state. */
+  private static final long STATE_PAUSE = 20;
+
   private final Callable<String> tokens;
   private final Scheduler scheduler;
 
@@ -87,7 +90,7 @@ final class Login implements ClientSession.Extension {
   public void incoming(ClientSession client, Message.Mutable reply, Promise<Boolean> promise) {
     Message refused = handshake;
     if (isRefusal(reply) && refused != null && refusals < PAUSES.length) {
-      scheduler.schedule(() -> handshakeAgain(client, refused, promise), PAUSES[refusals++]);
+      scheduler.schedule(() -> passOnRefusal(client, refused, promise), PAUSES[refusals++]);
       return;
     }
     boolean isAdmitted = Channel.META_HANDSHAKE.equals(reply.getChannel()) && reply.isSuccessful();
@@ -97,14 +100,23 @@ final class Login implements ClientSession.Extension {
     promise.succeed(true);
   }
 
-  private void handshakeAgain(ClientSession client, Message refused, Promise<Boolean> refusal) {
-    if (handshake != refused) {
-      return;
+  private void passOnRefusal(ClientSession client, Message refused, Promise<Boolean> refusal) {
+    if (handshake == refused) {
+      refusal.succeed(true);
+      handshakeAgain(client, refused);
     }
-    refusal.succeed(true);
-    if (handshake == refused) { // A listener may have disconnected.
-      refused.getExt().remove("token");
+  }
+
+  private void handshakeAgain(ClientSession client, Message refused) {
+    if (handshake != refused) {
+      return; // The application has disconnected, or has begun a handshake itself.
+    }
+    refused.getExt().remove("token");
+    try {
       client.handshake(new HashMap<>(refused)); // It has the application's fields.
+    } catch (IllegalStateException notYetDisconnected) {
+      // The thread that has received the refusal can still be busy with it.
+      scheduler.schedule(() -> handshakeAgain(client, refused), STATE_PAUSE);
     }
   }
 }

@@ -19,6 +19,7 @@ interface Scheduler {
             });
     executor.setKeepAliveTime(1, TimeUnit.SECONDS);
     executor.allowCoreThreadTimeOut(true);
-    return (task, milliseconds) -> executor.schedule(task, milliseconds, TimeUnit.MILLISECONDS);
+    return (task, milliseconds) ->
+        executor.schedule(() -> Calls.runLogged(task), milliseconds, TimeUnit.MILLISECONDS);
   }
 }

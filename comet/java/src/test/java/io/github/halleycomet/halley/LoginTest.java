@@ -77,6 +77,16 @@ public class LoginTest {
   }
 
   @Test
+  public void handshakeIsRepeatedWhileTheClientIsStillBusyWithTheRefusal() {
+    rig.client.handshake();
+    Message first = rig.take("handshake");
+    rig.hasQuickTimers = true;
+    rig.reply(first, DENIED);
+    rig.advance(100);
+    assertEquals("t2", rig.take("handshake").getExt().get("token"));
+  }
+
+  @Test
   public void refusedTokenIsNotSentAgainForAnAnonymousUser() {
     rig.client.handshake();
     rig.reply(rig.take("handshake"), DENIED);

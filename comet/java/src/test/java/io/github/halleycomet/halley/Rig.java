@@ -31,6 +31,9 @@ final class Rig extends ClientTransport {
   /** The positions that readers have got without a message. */
   final List<Long> positions = new ArrayList<>();
 
+  /** A task without a pause runs before the thread that has scheduled it goes on. */
+  boolean hasQuickTimers;
+
   private final List<String> events = new ArrayList<>();
   private final List<Timer> timers = new ArrayList<>();
   private long now;
@@ -56,6 +59,10 @@ final class Rig extends ClientTransport {
   }
 
   private void addTimer(Runnable task, long milliseconds) {
+    if (hasQuickTimers && milliseconds == 0) {
+      task.run();
+      return;
+    }
     Timer timer = new Timer();
     timer.due = now + milliseconds;
     timer.task = task;
