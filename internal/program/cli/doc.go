@@ -21,10 +21,12 @@
 // ws.idleTimeout for ws-idle-timeout.
 //
 // Files are in UTF-8, or in UTF-16 with a byte order mark (see package charset). The words of a
-// choice are not case-sensitive.
+// choice are not case-sensitive. YAML is refused if it has more than 100 levels, 500,000 punctuation marks
+// or 4 MiB of expanded aliases, because parsing it could exhaust the memory (see package yamlfile).
 //
 // Secrets are set only by environment variables: HALLEY_OORT_SECRET holds the secret, or
-// HALLEY_OORT_SECRET_FILE the name of a file with it. White space around it is not part of it.
+// HALLEY_OORT_SECRET_FILE the name of a file with it. White space around it is not part of it,
+// nor is a byte order mark. A secret in UTF-16 without that mark is refused.
 // If neither is set, HALLEY_OORT_SECRET_AUTO_FILE may name a file, which is created with a random
 // secret if it is missing. No message contains a secret. See also [Setting.AlsoFlag].
 //
