@@ -38,7 +38,7 @@
 // the fuller comets as a drain does, but forces nobody. Those comets still take new sessions, so each client gets a ticket
 // that names its next comet (rebalance_ticket.go). An operator begins a rebalancing, or an uneven load does (rebalance_watch.go).
 // The plan moves the fewest clients that give every comet its exact share. If a comet puts off the release of a tunnel for 5 s, that
-// client stays, and another may go in its place.
+// client stays, and another may go in its place. Of pages whose WebSockets a proxy blocks, up to a fifth too many can move.
 //
 // # Other balancers
 //
