@@ -24,7 +24,8 @@
 // each place of a party, and each waits for 2 s at most.
 // Subscribes do not count towards those numbers. Of each request of a client, one waits at a time, for up to 4 s and until 7 s
 // after that request. If that is not enough although the backend works, the subscribe has only missed its turn, and is asked
-// about again within the same session. New subscribes, those that have missed their turn, those of moving sessions, renewals of
+// about again within the same session. Its reply can come later than that, behind a publish that is asked about, or a slow link.
+// New subscribes, those that have missed their turn, those of moving sessions, renewals of
 // tokens and publishes take turns at the lane's free places.
 // A call is confirmed only if there is room in its lane, and is then sent however long it
 // waits. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
