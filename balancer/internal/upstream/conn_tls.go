@@ -44,8 +44,7 @@ func (c *Conn) finishFetch(w *Conn, fail *Failure) {
 			c.failRequest(dialStage(err), err)
 			return
 		}
-		c.beginRequest()
-		c.writeRequest(c.buf)
+		c.startRequest(c.buf)
 	}
 }
 
