@@ -86,7 +86,9 @@ func notAttribute(r rune) bool { return r < ' ' || r >= 0x7f || r == ';' }
 // SetCookie returns the value of a Set-Cookie header that sets the cookie. The attributes are in
 // CometD's order.
 func (c *Cookie) SetCookie(value string) string {
+	const usualAttributes = 48
 	var b strings.Builder
+	b.Grow(len(c.Name) + len(value) + usualAttributes)
 	b.WriteString(c.Name)
 	b.WriteByte('=')
 	b.WriteString(value)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/valyala/fasthttp"
 )
 
@@ -126,4 +127,34 @@ func TestConnectionRemovesNoHeaderOfATrustedProxy(t *testing.T) {
 			t.Errorf("trusted %v: the server gets %q", trusted, got)
 		}
 	}
+}
+
+// A name in capitals takes no shortcut, so it shows what the full rules do with a header.
+func FuzzSpellingDecidesNothing(f *testing.F) {
+	for _, name := range []string{"Accept", "Accept-Encoding", "Keep-Alive", "Priority", "User-Agent", "sec-ch-ua"} {
+		f.Add(name, "keep-alive", "X-Request-Id", false)
+		f.Add(name, "keep-alive, "+name, "", false)
+		f.Add(name, name, "", true)
+		f.Add(name, "keep-alive", strings.ReplaceAll(name, "-", "_"), false)
+	}
+	f.Fuzz(func(t *testing.T, name, connection, idHeader string, trusted bool) {
+		if !framing.IsToken([]byte(name)) {
+			return
+		}
+		forward := func(name, connection string) []byte {
+			var h fasthttp.RequestHeader
+			sent := "GET / HTTP/1.1\r\nHost: a\r\n" + name + ": 1\r\nConnection: " + connection + "\r\n\r\n"
+			if h.Read(bufio.NewReader(strings.NewReader(sent))) != nil {
+				t.Skip("the head is refused")
+			}
+			r := NewRequest(Rules{IDHeader: idHeader, Underscores: UnderscoresSafe}, &h, netip.MustParseAddr("127.0.0.1"), trusted, false)
+			r.ID = RequestID{} // It is random.
+			return r.AppendTo(nil, "a:1", "", "")
+		}
+		got := forward(name, connection)
+		want := forward(strings.ToUpper(name), strings.Replace(connection, "keep-alive", "KEEP-ALIVE", 1))
+		if !bytes.EqualFold(got, want) {
+			t.Errorf("the server gets %q, want %q", got, want)
+		}
+	})
 }

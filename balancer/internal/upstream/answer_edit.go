@@ -57,10 +57,10 @@ func (a *Answer) Edit(data []byte, e Edits, room *[]byte) []byte {
 		out = headers.AppendLine(out, e.IDName, e.ID)
 	}
 	for _, cookie := range e.Cookies {
-		out = headers.AppendLine(out, "Set-Cookie", []byte(cookie))
+		out = headers.AppendLine(out, "Set-Cookie", cookie)
 	}
 	if e.HSTS != "" {
-		out = headers.AppendLine(out, hstsName, []byte(e.HSTS))
+		out = headers.AppendLine(out, hstsName, e.HSTS)
 	}
 	if e.Close {
 		out = append(out, "Connection: close\r\n"...)
