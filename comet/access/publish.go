@@ -13,7 +13,7 @@ import (
 func (p *Policy) applyPublishFields(r *Rules, why Reason, s *comet.Session, channel string, m *comet.Message) bayeux.Error {
 	claims := ClaimsOf(s)
 	var granting []*Rule
-	for i := range r.rules {
+	for _, i := range r.index.findInOrder(channel) {
 		if rule := &r.rules[i]; rule.decide(Publish, channel, claims) == why {
 			granting = append(granting, rule)
 		}

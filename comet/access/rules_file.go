@@ -1,12 +1,14 @@
 package access
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/goccy/go-yaml"
 
@@ -82,7 +84,8 @@ func ParseRules(data []byte) (*Rules, error) {
 
 func parseRulesText(data []byte) (*Rules, error) {
 	var file rulesFile
-	if err := yamlfile.Decode(data, &file, yaml.Strict()); err != nil {
+	ignored, err := yamlfile.Decode(data, &file, yaml.Strict())
+	if err != nil {
 		return nil, errors.New(oneLine(err))
 	}
 	var errs, warnings mistakes
@@ -94,7 +97,7 @@ func parseRulesText(data []byte) (*Rules, error) {
 			rules[i].Claims = append(rules[i].Claims, Condition{c.Name, valueOf(c.Equals, &warnings), valueOf(c.Contains, &warnings)})
 		}
 	}
-	warnings = append(warnings, yamlfile.Ignored(data)...)
+	warnings = append(warnings, ignored...)
 	if len(rules) == 0 {
 		return nil, errors.Join(errors.New("has no rules; it must contain rules: and a list"), warnings.err())
 	}
@@ -135,9 +138,34 @@ func valueOf(s yamlfile.Scalar, warnings *mistakes) any {
 	return s.Value
 }
 
+// rulesCache has the valid rules that were parsed last. At the start, the file is read for each check of the settings and
+// then for the policy, and a large one takes long to parse.
+type rulesCache struct {
+	mu    sync.Mutex
+	sum   [sha256.Size]byte // of the file
+	rules *Rules
+}
+
+// parse is [ParseRules]. A nil cache remembers nothing.
+func (c *rulesCache) parse(data []byte) (*Rules, error) {
+	if c == nil {
+		return ParseRules(data)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if sum := sha256.Sum256(data); sum != c.sum {
+		r, err := ParseRules(data)
+		if err != nil {
+			return r, err
+		}
+		c.sum, c.rules = sum, r
+	}
+	return c.rules, nil
+}
+
 // parseRules also sees to it that there is a backend for the rules that ask one.
 func (c *Config) parseRules(data []byte) (*Rules, error) {
-	r, err := ParseRules(data)
+	r, err := c.parsed.parse(data)
 	if r == nil || c.Backend != nil {
 		return r, err
 	}
@@ -195,6 +223,12 @@ func describeMistake(err yaml.Error) string {
 
 // lintRules finds what is valid, but cannot do what its author meant.
 func lintRules(rules []Rule) (warnings mistakes) {
+	var plain []int // the rules with a placeholder that is not encoded
+	for i := range rules {
+		if slices.ContainsFunc(rules[i].segments, func(s segment) bool { return s.claim != "" && !s.hex }) {
+			plain = append(plain, i)
+		}
+	}
 	for i, rule := range rules {
 		if why := lintPattern(rule.segments); why != "" {
 			warnings.add("rule %d: channel: %q %s", i+1, rule.Channel, why)
@@ -202,7 +236,8 @@ func lintRules(rules []Rule) (warnings mistakes) {
 		if !slices.ContainsFunc(rule.segments, func(s segment) bool { return s.hex }) {
 			continue
 		}
-		if j := slices.IndexFunc(rules, func(other Rule) bool { return mixesClaimEncodings(rule.segments, other.segments) }); j >= 0 {
+		if at := slices.IndexFunc(plain, func(j int) bool { return mixesClaimEncodings(rule.segments, rules[j].segments) }); at >= 0 {
+			j := plain[at]
 			warnings.add("rule %d: channel: %q has the same prefix as %q in rule %d, so a user named 616e6e could get the channel of ann; "+
 				"use one form, or two prefixes", i+1, rule.Channel, rules[j].Channel, j+1)
 		}

@@ -91,12 +91,24 @@ func parseLimitPeriod(text string) (time.Duration, error) {
 
 // lintLimits finds the limits that can never refuse a publish, because another rule grants it without a limit.
 func lintLimits(rules []Rule) (warnings mistakes) {
+	var unlimited ruleIndex
+	for i := range rules {
+		if rules[i].Limit == (Limit{}) {
+			unlimited.add(i, rules[i].segments)
+		}
+	}
 	for i := range rules {
 		limited := &rules[i]
 		if limited.Limit == (Limit{}) {
 			continue
 		}
-		if j := slices.IndexFunc(rules, func(other Rule) bool { return other.liftsLimitOf(limited) }); j >= 0 {
+		shape := "" // The name of a claim may have slashes, so the rule's own channel will not do.
+		for _, s := range limited.segments {
+			shape += "/" + s.indexKey()
+		}
+		others := unlimited.findInOrder(shape)
+		if at := slices.IndexFunc(others, func(j int) bool { return rules[j].liftsLimitOf(limited) }); at >= 0 {
+			j := others[at]
 			warnings = append(warnings, invalid.Doubt(fmt.Errorf(
 				"rule %d: limit: never applies, because rule %d (%s) grants the same publishes on %s without a limit; "+
 					"narrow rule %[2]d so that it does not cover them", i+1, j+1, rules[j].Channel, limited.Channel)))
@@ -105,13 +117,12 @@ func lintLimits(rules []Rule) (warnings mistakes) {
 	return warnings
 }
 
-// liftsLimitOf reports whether r has no limit, and grants every publish that the other rule grants.
+// liftsLimitOf reports whether r, which has no limit, grants every publish that the other rule grants.
 func (r *Rule) liftsLimitOf(other *Rule) bool {
 	// A rule that asks the backend counts only if no rule allows the publish, so it lifts only limits of its own kind.
 	bothAsk := slices.Contains(r.Ask, Publish) && slices.Contains(other.Ask, Publish)
 	grantsPublish := slices.Contains(r.Allow, Publish) || bothAsk
-	isUnlimited := r.Limit == Limit{}
-	return isUnlimited && grantsPublish && r.coversClientsOf(other) && coversPattern(r.segments, other.segments)
+	return grantsPublish && r.coversClientsOf(other) && coversPattern(r.segments, other.segments)
 }
 
 // coversClientsOf reports whether r is certain to apply to every client to which the other rule applies.

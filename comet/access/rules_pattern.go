@@ -165,23 +165,29 @@ func (s segment) explainUnusableClaim(claims Claims) string {
 
 // explainUnusableClaim names the first rule that is for this client, but cannot put its claim into a channel.
 func (r *Rules) explainUnusableClaim(claims Claims) string {
-	for i := range r.rules {
-		rule := &r.rules[i]
-		for _, s := range rule.segments {
-			if s.claim == "" {
-				continue
-			}
-			if why := s.explainUnusableClaim(claims); why != "" && allConditionsHold(rule.Claims, claims) {
-				return fmt.Sprintf("rule %d (%s): %s", i+1, rule.Channel, why)
-			}
+	first, hint := len(r.rules), ""
+	for s, places := range r.placeholders {
+		if s.explainUnusableClaim(claims) == "" {
+			continue
+		}
+		if at := slices.IndexFunc(places, func(i int) bool { return allConditionsHold(r.rules[i].Claims, claims) }); at >= 0 {
+			first = min(first, places[at])
 		}
 	}
-	return ""
+	if first == len(r.rules) {
+		return ""
+	}
+	for _, s := range r.rules[first].segments {
+		if s.claim != "" && hint == "" {
+			hint = s.explainUnusableClaim(claims)
+		}
+	}
+	return fmt.Sprintf("rule %d (%s): %s", first+1, r.rules[first].Channel, hint)
 }
 
 // explainRefusal says what is behind [NoClaim], unless the claims simply have other values.
 func (r *Rules) explainRefusal(op Operation, channel string, claims Claims) string {
-	for i := range r.rules {
+	for _, i := range r.index.findInOrder(channel) {
 		rule := &r.rules[i]
 		if rule.decide(op, channel, claims) != NoClaim {
 			continue

@@ -22,7 +22,13 @@ const (
 
 // Parse parses a file, unless parsing or decoding it could exhaust the memory. A file beyond a limit yields a
 // [*yaml.SyntaxError], which has the line.
-func Parse(data []byte, options ...parser.Option) (file *ast.File, err error) {
+func Parse(data []byte, options ...parser.Option) (*ast.File, error) {
+	file, _, err := parse(data, options...)
+	return file, err
+}
+
+// parse also returns what [Decode] passes over.
+func parse(data []byte, options ...parser.Option) (file *ast.File, ignored []error, err error) {
 	// The library panics on some malformed files, and a reload must survive them.
 	defer func() {
 		if recover() != nil {
@@ -30,14 +36,15 @@ func Parse(data []byte, options ...parser.Option) (file *ast.File, err error) {
 		}
 	}()
 	if err := checkMarks(data); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	tokens := lexer.Tokenize(string(data))
 	if err := checkTokens(tokens); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	ignored = findIgnored(tokens)
 	if file, err = parser.Parse(tokens, 0, options...); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	e := &expansion{definitions: definitions{}}
 	for _, doc := range file.Docs {
@@ -47,9 +54,9 @@ func Parse(data []byte, options ...parser.Option) (file *ast.File, err error) {
 		ast.Walk(expander{expansion: e}, doc)
 	}
 	if e.err != nil {
-		return nil, e.err
+		return nil, nil, e.err
 	}
-	return file, nil
+	return file, ignored, nil
 }
 
 func refuse(at *token.Token, format string, limit int) error {

@@ -79,7 +79,7 @@ func TestLongFilesAreNotTakenForDeep(t *testing.T) {
 		"- &b\n  url: a\n", "- &b !!str a\n", "- <<: *a\n  name: b\n", "- url: |\n    a\n",
 	} {
 		var got map[string][]any
-		if err := Decode([]byte("list:\n- &a {url: a}\n"+strings.Repeat(entry, 300)), &got); err != nil || len(got["list"]) != 301 {
+		if _, err := Decode([]byte("list:\n- &a {url: a}\n"+strings.Repeat(entry, 300)), &got); err != nil || len(got["list"]) != 301 {
 			t.Errorf("%q: got %d entries and %.200v, want 301", entry, len(got["list"]), err)
 		}
 	}
@@ -97,8 +97,6 @@ func FuzzDecode(f *testing.F) {
 		}
 		data := []byte(head + strings.Repeat(part, 250) + tail)
 		var v any
-		if Decode(data, &v) == nil {
-			Ignored(data)
-		}
+		_, _ = Decode(data, &v) // It must not panic.
 	})
 }

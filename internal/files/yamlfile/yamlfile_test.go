@@ -29,7 +29,7 @@ func TestScalarsKeepTheirSpelling(t *testing.T) {
 	t.Parallel()
 	var got map[string]Scalar
 	const text = "%YAML 1.2\n---\na: &n 010\nb: *n\nc: '010'\nd: !!str 010\ne: 1.10\nf: word\ng:\n---\na: 2\n"
-	if err := Decode([]byte(text), &got); err != nil {
+	if _, err := Decode([]byte(text), &got); err != nil {
 		t.Fatal(err)
 	}
 	for key, want := range map[string]Scalar{
@@ -47,11 +47,11 @@ func TestScalarsKeepTheirSpelling(t *testing.T) {
 
 func TestUnknownTags(t *testing.T) {
 	t.Parallel()
-	if got := Ignored([]byte("a: !!str x\nb: !not admin\nc: '!x'\n")); len(got) != 1 || !strings.HasPrefix(got[0].Error(), `line 2: the tag "!not"`) {
+	if got, _ := Decode([]byte("a: !!str x\nb: !not admin\nc: '!x'\n"), new(any)); len(got) != 1 || !strings.HasPrefix(got[0].Error(), `line 2: the tag "!not"`) {
 		t.Errorf("ignored: %v", got)
 	}
 	var v struct{ Allow []string }
-	if err := Decode([]byte("allow: !all publish\n"), &v); err == nil || !strings.HasPrefix(err.Error(), "line 1: the tag") {
+	if _, err := Decode([]byte("allow: !all publish\n"), &v); err == nil || !strings.HasPrefix(err.Error(), "line 1: the tag") {
 		t.Errorf("a tag in place of a sequence: %v", err)
 	}
 }

@@ -101,7 +101,8 @@ func parseLines(data []byte) (list []Entry, warnings []error, err error) {
 // and family.
 func parseSequence(data []byte) (list []Entry, warnings []error, err error) {
 	var items []item
-	if err := yamlfile.Decode(data, &items); err != nil {
+	ignored, err := yamlfile.Decode(data, &items)
+	if err != nil {
 		return nil, nil, errors.New("YAML: " + yaml.FormatError(err, false, false)) // without the excerpt, which takes several lines
 	}
 	var g entryList
@@ -127,7 +128,7 @@ func parseSequence(data []byte) (list []Entry, warnings []error, err error) {
 			warnings = append(warnings, fmt.Errorf("line %d: the weight %s is read as a decimal number, not as octal; leave out the zero", w.Line, w.Text))
 		}
 	}
-	return g.list, append(warnings, yamlfile.Ignored(data)...), errors.Join(errs...)
+	return g.list, append(warnings, ignored...), errors.Join(errs...)
 }
 
 // item is an entry of a YAML sequence. It is empty if it is neither a string nor a mapping.
