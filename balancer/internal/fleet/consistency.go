@@ -41,7 +41,7 @@ func (f *Fleet) ConsistencyCheck() error {
 		}
 	}
 	for _, c := range f.tombstones {
-		if !c.Is(lifecycle.Gone) {
+		if !c.Is(lifecycle.Gone) || f.troubled[c] {
 			wrong(c, "has a tombstone, and is not gone")
 		}
 		if !f.hasValidSuccessors(c) {
@@ -73,6 +73,9 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	}
 	if c.provenDead && c.cond.Base != lifecycle.Down {
 		wrong(c, "is down for certain, and is not down")
+	}
+	if f.troubled[c] != c.isTroubled() {
+		wrong(c, "is troubled: %v, but the fleet believes otherwise", c.isTroubled())
 	}
 	if c.isOutdone && c.cond.Base != lifecycle.Suspect {
 		wrong(c, "is outdone, and is not suspect")

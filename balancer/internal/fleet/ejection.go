@@ -94,6 +94,14 @@ func (f *Fleet) checkHealthyServersNow() {
 // can mark it down again at once.
 func (f *Fleet) applyLastResort() {
 	best := gradeBarred
+	for c := range f.troubled {
+		if a := c.assessment(); a.failsChecks || a.isAvoided {
+			best = min(best, a.grades[workSession], a.ifUp)
+		}
+	}
+	if best == gradeBarred {
+		return
+	}
 	anyPasses := false
 	for _, c := range f.comets {
 		a := c.assessment()
@@ -102,13 +110,7 @@ func (f *Fleet) applyLastResort() {
 		if isUnchecked || mayYetPass || (a.letsUsersIn && !a.failsChecks) {
 			return
 		}
-		if a.failsChecks || a.isAvoided {
-			best = min(best, a.grades[workSession], a.ifUp)
-		}
 		anyPasses = anyPasses || (c.GetsSessions() && !a.failsChecks)
-	}
-	if best == gradeBarred {
-		return
 	}
 	inUse := 0
 	for _, c := range f.comets {

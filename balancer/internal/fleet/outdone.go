@@ -24,7 +24,7 @@ import (
 // The verdict lasts while the server is suspect. Otherwise a single check of either server would bring its users back for some
 // seconds, at the cost of their logins. findOutdone returns the servers for which the verdict is new.
 func (f *Fleet) findOutdone() (found []*Comet) {
-	for _, c := range f.comets {
+	for c := range f.troubled {
 		if !c.isOutdone && c.awaitsWitness() && f.hasRival(c) {
 			c.isOutdone = true
 			f.reassess(c)

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -96,15 +97,35 @@ func (s *Snapshot) CanTakeClientsOf(c *Comet) bool {
 // publishSnapshot swaps the snapshot and wakes those who wait for a change. The caller holds
 // mu.
 func (f *Fleet) publishSnapshot() {
+	if f.roster == nil {
+		f.roster = f.newRoster()
+	}
+	s := new(*f.roster)
+	s.byTag = maps.Clone(s.byTag)
+	allChecked := !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.checked })
+	f.ready = f.ready || (f.synced && f.listed && allChecked)
+	s.Ready = f.ready
+	for _, c := range s.Comets {
+		s.HasSuspect = s.HasSuspect || c.Is(lifecycle.Suspect)
+		s.hasFailedAddress = s.hasFailedAddress || c.assessment().hasFailedAddress
+		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.isBetterAddress(known)) {
+			s.byTag[c.checkedTag] = c
+		}
+	}
+	f.snap.Store(s)
+	close(f.change)
+	f.change = make(chan struct{})
+}
+
+// newRoster returns the part of a snapshot that depends only on which comets there are, and on their names. Snapshots share it,
+// because each new comet soon changes its state, and a long list would otherwise be sorted once for each entry. The caller holds mu.
+func (f *Fleet) newRoster() *Snapshot {
 	s := &Snapshot{
 		Comets:    f.sortedComets(),
 		byTag:     make(map[sticky.Tag]*Comet),
 		byLabel:   make(map[string]*Comet),
 		byNameTag: make(map[sticky.Tag]*Comet),
 	}
-	allChecked := !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.checked })
-	f.ready = f.ready || (f.synced && f.listed && allChecked)
-	s.Ready = f.ready
 	// The later win: the living over the dead, the newer over the older, and a name
 	// over the URL under which the same comet is or was listed.
 	for _, cs := range [][]*Comet{f.tombstones, s.Comets} {
@@ -119,16 +140,9 @@ func (f *Fleet) publishSnapshot() {
 		}
 	}
 	for _, c := range s.Comets {
-		s.HasSuspect = s.HasSuspect || c.Is(lifecycle.Suspect)
-		s.hasFailedAddress = s.hasFailedAddress || c.assessment().hasFailedAddress
 		s.byLabel[cmp.Or(c.label, c.Name)] = c
-		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.isBetterAddress(known)) {
-			s.byTag[c.checkedTag] = c
-		}
 	}
-	f.snap.Store(s)
-	close(f.change)
-	f.change = make(chan struct{})
+	return s
 }
 
 // isBetterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to

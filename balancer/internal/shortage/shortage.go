@@ -9,7 +9,9 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 )
 
 // Resource is what the machine lacks. It is the metric label.
@@ -72,8 +74,23 @@ func ClarifyDial(err error, to netip.AddrPort) error {
 	return err
 }
 
-// CountPorts returns how many connections one local address can have to one comet, or 0 if the system does not say.
-func CountPorts() int {
+// NewPortCounter returns a function that tells how many connections one local address can have to one comet, or 0 if the system does
+// not say. Each health check calls it, so it asks the system only once a second.
+func NewPortCounter() func() int {
+	var mu sync.Mutex
+	var ports int
+	var readAt time.Time
+	return func() int {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(readAt) >= time.Second {
+			ports, readAt = countPorts(), time.Now()
+		}
+		return ports
+	}
+}
+
+func countPorts() int {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range") // also for IPv6
 	if err != nil {
 		return 0
