@@ -2,17 +2,20 @@ package bayeux
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 )
 
+// scratchSize is the size of a buffer on the stack. A text that fits is allocated only once, as a string.
+const scratchSize = 512
+
 // With returns the object r with a key set to value, or removed if value is empty. The other
 // members keep their text and order. If r is not an object, it is treated as an empty one.
 func (r RawJSON) With(key string, value RawJSON) RawJSON {
-	dst := make([]byte, 1, len(r)+len(key)+len(value)+6)
-	dst[0] = '{'
+	dst := append(slices.Grow(make([]byte, 0, scratchSize), len(r)+len(key)+len(value)+6), '{')
 	comma := func() {
 		if len(dst) > 1 {
 			dst = append(dst, ',')
@@ -119,7 +122,7 @@ func JSON(value any) (RawJSON, error) {
 }
 
 // String returns s as a JSON string.
-func String(s string) RawJSON { return RawJSON(gjson.AppendJSONString(nil, s)) }
+func String(s string) RawJSON { return RawJSON(gjson.AppendJSONString(make([]byte, 0, scratchSize), s)) }
 
 // Members calls f for each key and value if r is an object.
 func (r RawJSON) Members(f func(key string, value RawJSON)) {

@@ -65,10 +65,11 @@ func (s *Server) runIncomingExtensions(m *Message, session *session, reply bayeu
 
 // runReplyExtensions passes a reply to the extensions and reports whether to send it. m is nil if there
 // were no extensions when the message arrived.
-func (s *Server) runReplyExtensions(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
+func (s *Server) runReplyExtensions(m *Message, session *session, original bayeux.Reply) (bayeux.Reply, bool) {
 	if m == nil {
-		return reply, true
+		return original, true
 	}
+	reply := original // Only this copy escapes to the heap.
 	m.Reply = &reply
 	for _, list := range []*callbackList[Extension]{&s.extensions, session.extensions()} {
 		for _, e := range slices.Backward(list.all()) {

@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -83,7 +84,8 @@ type Marks struct{ members []byte }
 
 // Add adds the mark of a subscription.
 func (ms *Marks) Add(subscription string, m Mark) {
-	b := ms.members
+	const usualMark = 64 // bytes
+	b := slices.Grow(ms.members, len(subscription)+usualMark)
 	if len(b) > 0 {
 		b = append(b, ',')
 	}
