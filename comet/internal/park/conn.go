@@ -73,7 +73,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	c.worker.Blocking()
-	return c.Conn.Write(p)
+	return netpoll.Write(c.Conn, p)
 }
 
 // Close is called by the HTTP server, both to release the connection for parking and to close it.

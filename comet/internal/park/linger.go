@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/halleycomet/halley/internal/net/netpoll"
 )
 
 const (
@@ -97,7 +99,7 @@ func (c *Conn) linger(p []byte) (n int, over bool, err error) {
 	}
 	c.lingering = true
 	c.mu.Unlock()
-	n, err = c.Conn.Read(p)
+	n, err = netpoll.Read(c.Conn, p)
 	all.end()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,7 +26,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	}
 	if !c.fresh && !c.idle {
 		c.worker.Blocking()
-		return c.Conn.Read(p)
+		return netpoll.Read(c.Conn, p)
 	}
 	if len(p) == 1 {
 		return c.readAhead(p)

@@ -187,6 +187,7 @@ func mapEAGAIN(err error) error {
 type sysOp struct {
 	// Fixed after construction.
 	enter, register, read, peek, poll, write func(fd uintptr)
+	readOrWait, writeOrWait                  func(fd uintptr) bool
 
 	raw   syscall.RawConn
 	event unix.EpollEvent
@@ -215,6 +216,7 @@ var sysOps = sync.Pool{New: func() any {
 	}
 	o.read = func(fd uintptr) { o.transfer(rawio.Read, fd) }
 	o.write = func(fd uintptr) { o.transfer(rawio.Write, fd) }
+	o.readOrWait, o.writeOrWait = o.tryReading, o.tryWriting
 	o.peek = func(fd uintptr) {
 		for {
 			o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
@@ -225,12 +227,7 @@ var sysOps = sync.Pool{New: func() any {
 	}
 	o.poll = func(fd uintptr) {
 		o.ready[0].Fd = int32(fd) //nolint:gosec // descriptors are small
-		for {
-			o.n, o.err = unix.Poll(o.ready[:], 0)
-			if !errors.Is(o.err, syscall.EINTR) {
-				return
-			}
-		}
+		rawio.Poll(&o.ready[0])
 	}
 	return o
 }}

@@ -53,5 +53,11 @@ type TLS struct{ *tls.Conn }
 // Server speaks TLS over conn.
 func Server(conn net.Conn, config *tls.Config) net.Conn { return tls.Server(conn, config) }
 
+// Read is conn.Read on this system.
+func Read(conn net.Conn, p []byte) (int, error) { return conn.Read(p) }
+
+// Write is conn.Write on this system.
+func Write(conn net.Conn, p []byte) (int, error) { return conn.Write(p) }
+
 // WasReset always returns false on this system.
 func WasReset(net.Conn) bool { return false }

@@ -3,6 +3,6 @@
 // It calls recvfrom and sendto, which bypass the checks of the kernel's file layer. It also bypasses Go's scheduler, which
 // would prepare for a blocking call and wake its monitor thread. The caller keeps the socket open during a call.
 //
-// Both functions return EAGAIN instead of waiting, and repeat a call that a signal has interrupted. Their count of bytes is valid only
+// Read and Write return EAGAIN instead of waiting, and repeat a call that a signal has interrupted. Their count of bytes is valid only
 // without an error.
 package rawio

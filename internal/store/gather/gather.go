@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/halleycomet/halley/internal/net/workerpool"
 )
 
 const (
@@ -97,6 +99,7 @@ func (q *Queue[C]) isCompleteLocked() bool {
 
 // run writes until nothing waits.
 func (q *Queue[C]) run() {
+	workerpool.GrowStack()
 	for group, messages := q.take(); len(group) > 0; group, messages = q.take() {
 		began := time.Now()
 		answer := q.Write(group)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/strictdns"
 )
 
@@ -39,7 +40,7 @@ func (d Dialer) Dial(network, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	greeted, err := d.secureAfterGreeting(conn)
+	greeted, err := d.secureAfterGreeting(directConn{conn})
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -76,6 +77,13 @@ func (d Dialer) secureAfterGreeting(conn net.Conn) (net.Conn, error) {
 	text, err := json.Marshal(info)
 	return withPrefix(secure, fmt.Appendf(nil, "INFO %s\r\n", text)), err
 }
+
+// directConn spares a comet that has few messages the cost of waking the runtime's monitor thread for each.
+type directConn struct{ net.Conn }
+
+func (c directConn) Read(p []byte) (int, error) { return netpoll.Read(c.Conn, p) }
+
+func (c directConn) Write(p []byte) (int, error) { return netpoll.Write(c.Conn, p) }
 
 // withPrefix returns a connection from which some bytes are read first.
 func withPrefix(conn net.Conn, first []byte) net.Conn {
