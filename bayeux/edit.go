@@ -122,7 +122,9 @@ func JSON(value any) (RawJSON, error) {
 }
 
 // String returns s as a JSON string.
-func String(s string) RawJSON { return RawJSON(gjson.AppendJSONString(make([]byte, 0, scratchSize), s)) }
+func String(s string) RawJSON {
+	return RawJSON(gjson.AppendJSONString(make([]byte, 0, scratchSize), s))
+}
 
 // Members calls f for each key and value if r is an object.
 func (r RawJSON) Members(f func(key string, value RawJSON)) {
