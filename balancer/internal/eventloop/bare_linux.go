@@ -23,8 +23,9 @@ type BareConn struct {
 	fd   int      // -1 once it is closed or in file
 	file *os.File // nil until it has had to wait
 	// watcher is the loop that it has left, as long as fd is still in that epoll set. The loop ignores its events, and can take
-	// it back with one system call.
+	// it back with at most one system call.
 	watcher                     *Loop
+	standIn                     *standIn // in watcher, or nil
 	readDeadline, writeDeadline time.Time
 	local, remote               net.Addr // nil until they are asked for
 }
@@ -35,15 +36,16 @@ func (s *Socket) ReleaseBare() *BareConn {
 	if s.loop == nil {
 		return nil
 	}
-	watcher := s.loop
-	return &BareConn{fd: s.leaveLoop(), watcher: watcher}
+	c := &BareConn{watcher: s.loop, standIn: newStandIn(s)}
+	c.fd = s.leaveLoop()
+	return c
 }
 
 // leaveWatcherLocked is called before anybody else waits for the descriptor.
 func (c *BareConn) leaveWatcherLocked() {
 	if c.watcher != nil {
 		c.watcher.unwatch(c.fd)
-		c.watcher = nil
+		c.watcher, c.standIn = nil, nil
 	}
 }
 

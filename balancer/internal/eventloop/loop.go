@@ -74,11 +74,13 @@ type postQueue struct {
 	open  bool // the loop runs
 
 	// safe for any goroutine
-	nonEmpty atomic.Bool // there are calls, and the loop was woken for them
+	nonEmpty atomic.Bool // there are calls, and the loop will see them
+	isDue    atomic.Bool // the loop is about to look for calls, so it need not be woken
 }
 
 // run makes the calls.
 func (p *postQueue) run() {
+	p.isDue.Store(false)
 	if !p.nonEmpty.Load() {
 		return
 	}
@@ -113,7 +115,7 @@ func (l *Loop) Post(call func()) bool {
 		return false
 	}
 	p.calls = append(p.calls, call)
-	if !p.nonEmpty.Swap(true) {
+	if !p.nonEmpty.Swap(true) && !p.isDue.Load() {
 		l.wake()
 	}
 	return true

@@ -131,6 +131,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 		if failed != nil {
 			return fmt.Errorf("eventloop: epoll: %w", failed)
 		}
+		l.posts.isDue.Store(true)
 		l.markPending(events[:n])
 		for _, e := range events[:n] {
 			l.dispatch(e)
@@ -198,6 +199,7 @@ func (l *Loop) dispatch(e unix.EpollEvent) {
 		}
 	}
 	told := eventsOf(e.Events)
+	s.untaken |= told &^ Writable
 	if s.tls != nil {
 		told = s.tls.transport.translateEvents(told)
 		if told == 0 {

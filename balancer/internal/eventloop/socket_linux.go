@@ -25,8 +25,9 @@ type Socket struct {
 	generation int32
 	dialing    bool
 	pending    bool
-	failure    int32 // errno of a failed dial
-	tls        *TLS  // nil: plain TCP
+	untaken    Events // what the kernel has reported and will not report again: Readable until a short read, and Hangup
+	failure    int32  // errno of a failed dial
+	tls        *TLS   // nil: plain TCP
 	turn       turn
 
 	// the deadline
@@ -84,7 +85,7 @@ func (l *Loop) adoptBare(s *Socket, conn *BareConn, h Handler) bool {
 		operation = unix.EPOLL_CTL_ADD
 	}
 	*s = Socket{loop: l, handler: h, fd: conn.fd}
-	if l.register(s, operation) != nil {
+	if !conn.standIn.giveSlotTo(s) && l.register(s, operation) != nil {
 		s.loop = nil
 		return false
 	}
@@ -156,6 +157,9 @@ func (s *Socket) Read(p []byte) (int, error) {
 
 func (s *Socket) readTCP(p []byte) (int, error) {
 	n, errno := rawio.Read(s.fd, p)
+	if n < len(p) {
+		s.untaken &^= Readable
+	}
 	switch {
 	case errno == syscall.EAGAIN:
 		return 0, ErrAgain
@@ -311,8 +315,10 @@ func (s *Socket) leaveLoop() (fd int) {
 func (s *Socket) unregister() {
 	s.ClearTimeout()
 	l := s.loop
-	l.slots[s.slot] = nil
-	l.free = append(l.free, s.slot)
+	if l.slots[s.slot] == s { // Otherwise it has passed its slot on.
+		l.slots[s.slot] = nil
+		l.free = append(l.free, s.slot)
+	}
 	if s.tls != nil {
 		s.tls.transport.sock, s.tls = nil, nil
 	}
