@@ -73,6 +73,7 @@ type relay struct {
 	isClientGone              bool             // the client's connection has ended from its side
 	isCutOff                  bool             // the owner has been told that the client lacks messages
 	isDelivered               bool             // the client's side is known to have acknowledged all messages so far
+	hasSentOnlyReplies        bool             // no other message has been written to the client, by this tunnel or an earlier one
 	isWritingLosable          bool             // the next or present write to the client has a message other than a reply
 	hasNothingToRead          bool             // the last message was delivered, and older than readingTime, at the final frames
 	barrier                   barrierState
@@ -119,6 +120,8 @@ func (s *stream) dropBacklog() {
 func (r *relay) start(begun Preamble) {
 	defer panicguard.RecoverMarked(r.handlePanic)
 	if r.reattacher != nil {
+		isFirstTunnel := len(begun.Answer) > 0
+		r.isDelivered, r.hasSentOnlyReplies = isFirstTunnel, isFirstTunnel
 		// The comet's first frame may be a close frame, which the client is to survive.
 		if r.write(&r.down, begun.Answer) && r.forwardFromClient(begun.Early) && r.forward(&r.down, begun.Frames) {
 			r.applyPendingClose()

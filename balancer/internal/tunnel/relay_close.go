@@ -110,8 +110,18 @@ func (r *relay) handleEOF(d *stream) bool {
 		return r.closeIfBothEnded()
 	case r.late != nil, r.cometWillClose:
 		r.completeGracefulClose()
+	case r.needsNoFinalFrames():
+		r.closeBoth()
+		return false
 	}
 	return r.endClientStream()
+}
+
+// needsNoFinalFrames reports whether the client has left on its own without a close frame, and awaits none. If a message may
+// be undelivered, the final frames are still written, because [StreamEndSize] counts on them.
+func (r *relay) needsNoFinalFrames() bool {
+	hasLeft := r.up.atEOF && !r.clientFrames.Closed() && r.closeReason() == None && r.GracefulReason() == None
+	return hasLeft && r.down.backlog == nil && !r.isWithinCometMessage() && r.cannotLackMessages()
 }
 
 // halfCloseComet passes the client's EOF on to the comet and waits for the comet to close.

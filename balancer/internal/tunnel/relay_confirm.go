@@ -36,7 +36,7 @@ func (r *relay) noteWrite(d *stream, n int) {
 	switch {
 	case d != &r.down:
 	case r.isWritingLosable:
-		r.isWritingLosable = false
+		r.isWritingLosable, r.hasSentOnlyReplies = false, false
 		r.tail.Restart(0)
 	default:
 		r.tail.Add(n)
@@ -54,6 +54,11 @@ func (r *relay) noteUnwritten() {
 // lacksOnlyReplies reports whether the client's side has acknowledged the last message other than a reply.
 func (r *relay) lacksOnlyReplies() bool {
 	return !r.hasUnwritten() && r.tail.Covers(r.driver.unacknowledged(clientSide))
+}
+
+// cannotLackMessages reports whether it is known without a system call that the client lacks at most replies.
+func (r *relay) cannotLackMessages() bool {
+	return r.isDelivered || (r.hasSentOnlyReplies && !r.hasUnwritten())
 }
 
 func (r *relay) age() time.Duration { return r.driver.now().Sub(r.opened) }
@@ -115,7 +120,7 @@ func (r *relay) reportCutOff() {
 
 // giveUpOnClient is called when the client takes no more messages, or is no longer waited for.
 func (r *relay) giveUpOnClient() {
-	if !r.isCutOff && !r.confirmDelivery() && !r.lacksOnlyReplies() {
+	if !r.isCutOff && !r.cannotLackMessages() && !r.confirmDelivery() && !r.lacksOnlyReplies() {
 		r.reportCutOff()
 	}
 }
