@@ -63,6 +63,7 @@ func TestConnectionIsNotReusedAfterABodyWasRedirectedOrRefused(t *testing.T) {
 	}
 }
 
+// An upload gets a new connection, which goes to the pool only if ports are scarce.
 func TestConnectionOfARedirectedUploadIsNotKeptWhenPortsAreScarce(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {

@@ -36,14 +36,14 @@ func TestHandoffReleasesPriorAttempt(t *testing.T) {
 		counted := loadCount{busy: new(atomic.Int64)}
 		counted.add(1)
 		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w, counted: counted}}
-		v.free()
-		v.free()
+		v.freePriorAttempt()
+		v.freePriorAttempt()
 		if n := g.Conns() + counted.busy.Load(); n != 0 || p.NumConns() != 0 {
 			t.Errorf("%d use the comet, %d connections", n, p.NumConns())
 		}
 		room, _ = g.TryAcquire(permit.Poll)
 		v = &handoff{prior: &priorAttempt{permit: room}} // it failed
-		v.free()
+		v.freePriorAttempt()
 		if n := g.Conns(); n != 0 {
 			t.Errorf("%d use the comet", n)
 		}

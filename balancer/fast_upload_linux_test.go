@@ -1,10 +1,11 @@
 package balancer
 
 import (
+	"bufio"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,102 +13,61 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/halleycomet/halley/balancer/internal/room"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
+func uploadHead(size int) string {
+	return fmt.Sprintf("POST /upload HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size)
+}
+
 func rawUploadOf(size int) string { return uploadHead(size) + strings.Repeat("x", size) }
 
-// The event loops cannot run in virtual time.
-func TestCollectedUploadWaitsUntilTheServerAsks(t *testing.T) {
-	t.Parallel()
-	needsFastPath(t)
-	for _, size := range []int{20_000, maxLoopBody} {
-		body := numberedBody(size)
-		for _, r := range reactions {
-			t.Run(fmt.Sprint(size, "/", r.name), func(t *testing.T) {
-				t.Parallel()
-				s := r.try(t, uploadHead(size)+body, body)
-				s.until("the buffer is given back", func() bool { return s.bodies.total.Used() == 0 })
-			})
+// makeUploadsCommon uses up the new connections that a server's first uploads get.
+func (r *testBalancer) makeUploadsCommon() {
+	for _, c := range r.fleet.Snapshot().Comets {
+		for resourcesOf(c).pool.CountUpload(time.Now()) {
 		}
 	}
 }
 
-func TestLoopsRelayUploadsOnOneConnection(t *testing.T) {
+func TestOnlyABusySiteReusesConnectionsForUploads(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
-	s := startUploadSite(t, false, servedUpload.accept)
-	s.syncLoops()
-	fillsBuffer := room.SmallBody - len(uploadHead(room.SmallBody))
-	var want []string
-	for _, size := range []int{maxBufferedBody + 1, fillsBuffer - 1, fillsBuffer, fillsBuffer + 1, maxLoopBody} {
-		want = append(want, numberedBody(size))
-		s.send(uploadHead(size) + numberedBody(size))
+	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", tellConnection))
+	c := newPageClient(t, b.connection())
+	send := func() string { return c.ask(rawUploadOf(maxLoopBody)) }
+	if first, second := send(), send(); first == second || !strings.HasSuffix(first, fmt.Sprint(" ", maxLoopBody)) {
+		t.Errorf("at a quiet site, the server has got %q and %q, want two whole uploads on two connections", first, second)
 	}
-	heads, bodies, _ := s.server.seen()
-	if isSlow := s.scrape("lane_exits_total", "reason=large") > 0; isSlow {
-		t.Skip("the machine was too busy for a loop to collect an upload in time")
+	b.makeUploadsCommon()
+	if first, second := send(), send(); first != second {
+		t.Errorf("at a busy site, the server has got %q and %q, want one connection", first, second)
 	}
-	if !slices.Equal(bodies, want) || heads[0].conn != heads[len(heads)-1].conn || s.fastAnswers() != len(want) {
-		t.Errorf("the loops have relayed %d uploads with the heads %+v, want %d whole ones on one connection", s.fastAnswers(), heads, len(want))
+	if got := b.fastAnswers(); got != 4 {
+		t.Errorf("the loops have relayed %d uploads, want all 4", got)
 	}
 }
 
-func TestRequestBehindAFullBufferIsServed(t *testing.T) {
+// A server that has left a body unread may take it for a request.
+func TestConnectionOfARareOrRefusedUploadIsNotReused(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
-	s := startUploadSite(t, false, servedUpload.accept)
-	s.send(rawUploadOf(room.SmallBody-len(uploadHead(room.SmallBody))) + rawPage)
-	if status, _ := s.send(""); status != http.StatusOK {
-		t.Errorf("got the status %d, want 200", status)
-	}
-}
-
-func TestCollectedUploadTakesRoomOrIsStreamed(t *testing.T) {
-	t.Parallel()
-	needsFastPath(t)
-	s := startUploadSite(t, false, servedUpload.accept)
-	total := s.bodies.total
-	s.syncLoops()
-	leaver := s.connection()
-	io.WriteString(leaver, rawUploadOf(200_000)[:100_000])
-	s.until("the upload has taken room, or was too slow", func() bool {
-		return total.Used() == room.LoanSize || s.scrape("lane_exits_total", "reason=large") > 0
-	})
-	leaver.Close()
-	s.until("the room is free", func() bool { return total.Used() == 0 })
-
-	others := total.NewClaim()
-	others.Overdraw(maxBodyRoom)
-	defer others.Release()
-	if status, _ := s.send(rawUploadOf(200_000)); status != http.StatusOK || s.fastAnswers() > 0 {
-		t.Errorf("without room, got the status %d and %d responses from the loops, want 200 from the handler", status, s.fastAnswers())
-	}
-}
-
-// The server reads on only when it has got rid of a long response, so the balancer must read and write at the same time.
-func TestCollectedUploadGoesOnDuringItsResponse(t *testing.T) {
-	t.Parallel()
-	needsFastPath(t)
-	const responseSize = 16 << 20
-	s := startUploadSite(t, false, func(u servedUpload) {
-		u.ask()
-		var first [1]byte
-		io.ReadFull(u.body, first[:])
-		u.say(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", responseSize+1, strings.Repeat("r", responseSize)))
-		u.read()
-		u.say("r")
-	})
-	s.syncLoops()
-	s.leaveIdleConn()
-	s.forIdleInLoops(func(w *upstream.Conn) {
-		_ = w.Sock.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF, 1) })
-	})
-	body := numberedBody(maxLoopBody)
-	_, response := s.send(uploadHead(len(body)) + body)
-	if _, bodies, _ := s.server.seen(); len(response) != responseSize+1 || !slices.Equal(bodies, []string{body[1:]}) {
-		t.Errorf("got %d bytes of the response and %d bodies, want both whole", len(response), len(bodies))
+	for _, tc := range []struct {
+		isCommon     bool
+		status, idle int
+	}{{false, 200, 0}, {true, 403, 0}, {true, 303, 0}, {true, 200, 1}} {
+		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			w.WriteHeader(tc.status)
+		}))
+		if tc.isCommon {
+			b.makeUploadsCommon()
+		}
+		newPageClient(t, b.connection()).ask(rawUploadOf(20_000))
+		if idle := b.idleInLoops(); idle != tc.idle {
+			t.Errorf("%+v: %d connections are idle", tc, idle)
+		}
 	}
 }
 
@@ -131,6 +91,72 @@ func TestSlowUploadIsStreamed(t *testing.T) {
 	}
 }
 
+// clientWithSmallServerBuffer returns a client whose next upload does not fit into the buffers on the way to the server.
+func (r *testBalancer) clientWithSmallServerBuffer() *pageClient {
+	r.makeUploadsCommon()
+	c := newPageClient(r.t, r.connection())
+	c.ask(rawPage)
+	r.forIdleInLoops(func(w *upstream.Conn) {
+		_ = w.Sock.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF, 1) })
+	})
+	return c
+}
+
+func TestAnswerOfAServerThatStopsReadingIsRelayed(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, _ *bufio.Reader, _ string, length int) bool {
+		io.WriteString(conn, "HTTP/1.1 303 See Other\r\nContent-Length: 0\r\n\r\n")
+		if length > 0 {
+			<-t.Context().Done()
+		}
+		return true
+	}))
+	c := b.clientWithSmallServerBuffer()
+	io.WriteString(c, rawUploadOf(maxLoopBody))
+	b.untilFast("the wait has ended after the answer", func(c *fastConn) bool {
+		if !hasSeenEarlyAnswer(c) {
+			return false
+		}
+		c.cometConn.Ready(nil, eventloop.Expired)
+		return true
+	})
+	if res := c.begin(""); res.StatusCode != http.StatusSeeOther {
+		t.Errorf("got %s, want the server's 303", res.Status)
+	}
+}
+
+func hasSeenEarlyAnswer(c *fastConn) bool {
+	if c.cometConn == nil || c.cometConn.State != upstream.ConnSending {
+		return false
+	}
+	seen, _ := c.cometConn.Sock.Peek(0)
+	return len(seen) > 0
+}
+
+// The upload does not fit into the buffers, so the confirmation comes while the loop is still sending.
+func TestLoopFinishesAnUploadThatIsConfirmedEarly(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	mayRead, arrived := make(chan struct{}), make(chan int64, 1)
+	b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
+		io.WriteString(conn, "HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok")
+		if length > 0 {
+			<-mayRead
+			n, _ := io.CopyN(io.Discard, br, int64(length))
+			arrived <- n
+		}
+		return true
+	}))
+	c := b.clientWithSmallServerBuffer()
+	io.WriteString(c, rawUploadOf(maxLoopBody))
+	b.untilFast("the loop has seen the confirmation", hasSeenEarlyAnswer)
+	close(mayRead)
+	if body, n := c.ask(""), <-arrived; body != "ok" || n != maxLoopBody {
+		t.Errorf("the client has %q, and the server %d of %d bytes", body, n, maxLoopBody)
+	}
+}
+
 func TestCollectedUploadThatWasReadIsNotResent(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
@@ -146,6 +172,7 @@ func TestCollectedUploadThatWasReadIsNotResent(t *testing.T) {
 	for _, server := range []*fakeComet{newFakeComet(t, "a", closeAfterUpload), newSecure("a", closeAfterUpload)} {
 		runs.Store(0)
 		b := startWithComets(t, secure, server)
+		b.makeUploadsCommon()
 		c := newPageClient(t, b.connection())
 		c.ask(rawPage)
 		if res := c.begin(rawUploadOf(20_000)); res.StatusCode != http.StatusBadGateway || runs.Load() != 1 {

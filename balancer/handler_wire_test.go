@@ -55,7 +55,7 @@ func TestRequestOnTheWire(t *testing.T) {
 				"PUT /x HTTP/1.1\r\n" + host + forwarded + "Content-Length: 5\r\n\r\nhello"},
 			{"a body in chunks",
 				"POST /x HTTP/1.1\r\n" + host + "Transfer-Encoding: chunked\r\n\r\n5;ext=1\r\nhello\r\n0\r\n\r\n",
-				"POST /x HTTP/1.1\r\n" + host + forwarded + "Transfer-Encoding: chunked\r\nExpect: 100-continue\r\n\r\n5\r\nhello\r\n0\r\n\r\n"},
+				"POST /x HTTP/1.1\r\n" + host + forwarded + "Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n"},
 			{"an empty body that was said to be empty",
 				"POST /x HTTP/1.1\r\n" + host + "Content-Length: 0\r\n\r\n",
 				"POST /x HTTP/1.1\r\n" + host + forwarded + "Content-Length: 0\r\n\r\n"},

@@ -64,17 +64,10 @@ func (p *tap) serve(conn net.Conn) {
 		wire.Next(wire.Len() - in.Buffered()) // the request before
 		req, err := http.ReadRequest(in)
 		var body []byte
-		isUpload := err == nil && (req.ContentLength < 0 || req.ContentLength > maxBufferedBody)
-		if isUpload && req.Header.Get("Expect") != "" {
-			io.WriteString(conn, continueHead)
-		}
 		if err == nil {
 			body, err = io.ReadAll(req.Body)
 		}
 		text := string(wire.Bytes()[:wire.Len()-in.Buffered()])
-		if isUpload {
-			text = withoutExpect(text)
-		}
 		if err != nil {
 			if text != "" && !errors.Is(err, net.ErrClosed) {
 				p.note(brokenMark + text)
@@ -101,13 +94,6 @@ func (p *tap) serve(conn net.Conn) {
 		}
 		io.WriteString(conn, answer)
 	}
-}
-
-const continueHead = "HTTP/1.1 100 Continue\r\n\r\n"
-
-// withoutExpect removes the header that an upload has only if its connection was used before.
-func withoutExpect(request string) string {
-	return strings.Replace(request, "\r\nExpect: 100-continue\r\n\r\n", "\r\n\r\n", 1)
 }
 
 func (p *tap) note(request string) {

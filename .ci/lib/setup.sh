@@ -17,7 +17,7 @@ install() {
 	local status=0
 	require=root,files,node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python,zsh
 	if $full; then
-		require+=,rpm,dpkg,redis,kubernetes,pods,history,machines,apache,gunicorn
+		require+=,rpm,dpkg,redis,kubernetes,pods,history,machines
 	fi
 	(go version && go mod download && install_linter) &
 	local linter=$!
@@ -48,8 +48,6 @@ install_packages() {
 	lacks slowhttptest && packages+=(slowhttptest)
 	lacks strace && packages+=(strace)
 	lacks zsh pkill && packages+=(zsh procps)
-	$full && lacks apache2 && ! [ -x /usr/sbin/apache2 ] && packages+=(apache2-bin)
-	$full && lacks gunicorn && packages+=(gunicorn)
 	$full && lacks rpm && packages+=(rpm)
 	$full && lacks containerd runc conntrack /usr/lib/cni/bridge && packages+=(containerd runc conntrack containernetworking-plugins)
 	$full && lacks mmdebstrap systemd-nspawn && packages+=(mmdebstrap systemd-container debian-archive-keyring)

@@ -22,9 +22,6 @@ const (
 	tomcat = "tomcat"
 	node   = "node"
 	nginx  = "nginx"
-	// These two are only sent uploads.
-	apache   = "apache2"
-	gunicorn = "gunicorn"
 )
 
 const sources = "../../testdata/clients/relay"
@@ -34,7 +31,7 @@ type server struct {
 	*receipts
 	name      string
 	listeners []listener
-	// front is the process that has the listeners. It is also the application, unless it is nginx or Apache.
+	// front is the process that has the listeners. It is also the application, unless it is nginx.
 	front       *proc.Process
 	application *proc.Process
 
@@ -61,14 +58,7 @@ func startServer(t *testing.T, name string) *server {
 	case nginx:
 		testenv.Need(t, "nginx")
 		s.startNode(t)
-		s.startFront(t, "nginx.conf", reserveListeners(t), "-p", s.folder, "-e", "stderr", "-c", "nginx.conf")
-	case apache:
-		testenv.Need(t, "apache")
-		s.startNode(t)
-		s.startFront(t, "apache.conf", []listener{{Addr: testenv.Addr(t)}}, "-X", "-d", s.folder, "-f", "apache.conf")
-	case gunicorn:
-		testenv.Need(t, "gunicorn")
-		s.startGunicorn(t)
+		s.startNginx(t)
 	}
 	return s
 }
@@ -98,26 +88,18 @@ func (s *server) startApplication(t *testing.T, spec proc.Spec) {
 	s.awaitListeners(t)
 }
 
-func (s *server) startGunicorn(t *testing.T) {
-	s.listeners = []listener{{Addr: testenv.Addr(t)}}
-	args := []string{"--threads", "8", "--bind", s.listeners[0].Addr, "application:serve"}
-	s.application = proc.Start(t, proc.Spec{Name: gunicorn, Path: gunicorn, Dir: sources, Args: args, OnLine: s.record})
-	s.front = s.application
-	s.awaitListeners(t)
-}
-
-// startFront puts nginx or Apache in front of the running application.
-func (s *server) startFront(t *testing.T, configFile string, listeners []listener, args ...string) {
+// startNginx puts nginx in front of the running application.
+func (s *server) startNginx(t *testing.T) {
 	application := s.listeners[0].Addr
-	s.listeners = listeners
-	form, err := template.ParseFiles(filepath.Join(sources, configFile))
+	s.listeners = reserveListeners(t)
+	form, err := template.ParseFiles(filepath.Join(sources, "nginx.conf"))
 	must(t, err)
 	var config bytes.Buffer
 	must(t, form.Execute(&config, map[string]any{"Application": application, "Listeners": s.listeners}))
-	must(t, os.WriteFile(filepath.Join(s.folder, configFile), config.Bytes(), 0o600))
-	program, err := testenv.System(s.name)
+	must(t, os.WriteFile(filepath.Join(s.folder, "nginx.conf"), config.Bytes(), 0o600))
+	program, err := testenv.System("nginx")
 	must(t, err)
-	s.front = proc.Start(t, proc.Spec{Name: s.name, Path: program, Args: args})
+	s.front = proc.Start(t, proc.Spec{Name: nginx, Path: program, Args: []string{"-p", s.folder, "-e", "stderr", "-c", "nginx.conf"}})
 	s.awaitListeners(t)
 }
 

@@ -41,9 +41,6 @@ func (t *TLS) SetConn(conn net.Conn) { t.transport.Conn = conn }
 // loop.
 func (t *TLS) NetConn() net.Conn { return t.transport.Conn }
 
-// Flush writes what a [Socket] has left unsent. It is for a goroutine that has nothing more to write.
-func (t *TLS) Flush() error { return t.transport.flush() }
-
 // Written returns how many encrypted bytes the kernel has been given.
 func (t *TLS) Written() uint64 { return t.transport.written.Load() }
 

@@ -1,9 +1,8 @@
 // Package room bounds the memory of all the bodies that a balancer collects.
 //
 // A [Buffer] reads a body in pieces, so that its memory grows only as the bytes arrive. A request pays for those pieces through its
-// [Claim] on the balancer's [Total]. There are four ways to get room, each with its own ceiling:
+// [Claim] on the balancer's [Total]. There are three ways to get room, each with its own ceiling:
 //
-//	Total.Borrow        a sixteenth          for an upload that an event loop collects in one buffer
 //	Claim.TakeOptional  half of the total    for a body that can be streamed instead
 //	Claim.Take          seven eighths        for the next piece of a body that must be collected
 //	Claim.Reserve       the whole total      for all that such a body still needs

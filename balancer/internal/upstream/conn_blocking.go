@@ -19,16 +19,14 @@ type blocking struct {
 	binding *Binding // the client connection that it is reserved for; nil if it is shared
 	Conn    net.Conn
 	tcp     net.Conn        // the same as Conn without TLS
-	Source  *chunk.Source   // nil if an event loop has lent the connection after its whole request
-	socket  syscall.RawConn // nil if an event loop has lent the connection
+	Source  *chunk.Source   // nil if an event loop has lent the connection
+	socket  syscall.RawConn // likewise
 
 	form *framing.FormEnd // nil unless the present request has a multipart form
 
-	unsent int64 // how much of an upload's body an event loop has left to be sent
-
 	ClientErr   error        // the client broke off within the request
 	Upload      *upload      // passes the body of the present request on; nil when there is none, or it ended
-	ahead       []byte       // unconsumed answer bytes read by an event loop, or in place of a 100
+	ahead       []byte       // unconsumed answer bytes read by an event loop
 	aheadBuffer *[]byte      // has those bytes, if it is from largeBuffers
 	first       *chunk.Chunk // the beginning of an answer, and how much of it was taken
 	taken       int

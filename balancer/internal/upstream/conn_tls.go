@@ -44,7 +44,8 @@ func (c *Conn) finishFetch(w *Conn, fail *Failure) {
 			c.failRequest(dialStage(err), err)
 			return
 		}
-		c.startRequest(c.buf)
+		c.beginRequest()
+		c.writeRequest(c.buf)
 	}
 }
 

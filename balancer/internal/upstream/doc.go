@@ -12,11 +12,11 @@
 // Both use the same Conn type: in an event loop, [Conn.SendAsync] sends a request and reports the result to a
 // [Receiver]. For both, conn.go decides how a request failed and whether the connection can be reused.
 //
-// An upload is a body that is chunked or over 8 KiB. On a reused connection it waits until the comet asks for it, so that it can still
-// go to a new one if the comet was closing the idle one (expect.go). A comet that does not ask gets new connections (pool_sharing.go).
-//
-// Closed connections may leave a hundredth of the ports in TIME_WAIT, about 280 for each comet. Beyond that, idle connections are
-// reset (pool_ports.go).
+// An upload that is chunked or over 8 KiB gets a new connection, because it could not be resent if the comet closed an idle one. That costs a
+// dial, or a TLS handshake. Beyond 256 a minute to one comet, or a hundredth of the local ports, uploads of up to 47 KiB on the fast path
+// reuse connections. Other closed connections may leave another hundredth of the ports in TIME_WAIT, about 280 for each comet. Beyond that,
+// idle connections are reset, and an upload's connection is reused after a 2xx response, unless a multipart form lacked its closing
+// boundary (pool_ports.go).
 //
 // A comet's host name is looked up for each connection, except in event loops, which dial the address that the name last
 // led to. If a lookup fails or is slow, the last known addresses are dialled. An address that refuses a connection is

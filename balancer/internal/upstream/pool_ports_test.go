@@ -35,7 +35,7 @@ func TestSurplusConnectionsLeaveFewPortsInTimeWait(t *testing.T) {
 	}
 }
 
-func TestDoubtfulConnectionsAreClosedWithinTheAllowanceAndNeverReset(t *testing.T) {
+func TestRetiredConnectionsAreClosedWithinTheAllowanceAndNeverReset(t *testing.T) {
 	t.Parallel()
 	ln := testenv.Listen(t)
 	limits := &Limits{MaxIdle: 10, MaxIdleTime: time.Hour}
@@ -51,8 +51,7 @@ func TestDoubtfulConnectionsAreClosedWithinTheAllowanceAndNeverReset(t *testing.
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { comet.Close(); w.Close() })
-		w.isDoubtful = true
-		p.Put(w)
+		w.Retire()
 		if got := p.NumIdle(); got != wantIdle {
 			t.Fatalf("after connection %d, %d are idle, want %d", i, got, wantIdle)
 		}

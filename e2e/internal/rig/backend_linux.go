@@ -187,13 +187,8 @@ func (b *Backend) echo(s *sock, data []byte) (int, error) {
 	return size, b.write(s, b.echoFrame)
 }
 
-var continueHead = []byte("HTTP/1.1 100 Continue\r\n\r\n")
-
 func (b *Backend) request(s *sock, data []byte) (int, error) {
 	h, size, err := readHead(data)
-	if isBodyWithheld := h.expectsContinue && len(data) == size; isBodyWithheld {
-		return 0, b.write(s, continueHead)
-	}
 	if size == 0 || err != nil || len(data) < size+h.length {
 		return 0, err
 	}

@@ -13,13 +13,12 @@ import (
 
 // head is what is read of a request or an answer.
 type head struct {
-	first           []byte // line
-	length          int    // of the body
-	isChunked       bool
-	expectsContinue bool
-	websocket       bool   // an upgrade to it is asked for, or granted
-	key             []byte // Sec-WebSocket-Key
-	accept          []byte // Sec-WebSocket-Accept
+	first     []byte // line
+	length    int    // of the body
+	isChunked bool
+	websocket bool   // an upgrade to it is asked for, or granted
+	key       []byte // Sec-WebSocket-Key
+	accept    []byte // Sec-WebSocket-Accept
 }
 
 var end = []byte("\r\n\r\n")
@@ -44,8 +43,6 @@ func readHead(data []byte) (h head, size int, err error) {
 		}
 		value = bytes.TrimSpace(value)
 		switch len(name) {
-		case len("Expect"):
-			h.expectsContinue = h.expectsContinue || equal(name, "Expect")
 		case len("Upgrade"):
 			h.websocket = h.websocket || (equal(name, "Upgrade") && equal(value, "websocket"))
 		case len("Content-Length"):

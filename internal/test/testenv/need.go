@@ -29,9 +29,7 @@ var probes = map[string]func() error{
 	"netns":   sync.OnceValue(probeNetns),
 	"haproxy": sync.OnceValue(func() error { return errOf(System("haproxy")) }),
 	"nginx":   sync.OnceValue(func() error { return errOf(System("nginx")) }),
-	"apache":  func() error { return errOf(System("apache2")) },
 
-	"gunicorn":     func() error { return inPath("gunicorn") },
 	"root":         probeRoot,
 	"curl":         func() error { return inPath("curl") },
 	"python":       func() error { return inPath("python3") },
@@ -50,7 +48,7 @@ var probes = map[string]func() error{
 // Need skips the test by name when the machine lacks what it names: "node"
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
-// make and enter), "haproxy", "nginx", "apache", "gunicorn", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
+// make and enter), "haproxy", "nginx", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
 // "kubernetes" (its control plane), "pods" (its node), "python", "redis", "systemd", "zsh" (with pkill) or "root".
 // When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {

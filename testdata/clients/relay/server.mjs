@@ -7,7 +7,6 @@ import http from 'node:http';
 import https from 'node:https';
 import {createInterface} from 'node:readline';
 import {buffer} from 'node:stream/consumers';
-import {setTimeout} from 'node:timers/promises';
 import zlib from 'node:zlib';
 
 const [folder, plainPort, tls12Port, tls13Port] = process.argv.slice(2);
@@ -27,21 +26,7 @@ async function serve(request, response) {
         response.writeHead(302, {Location: '/login'}).end();
         return;
     }
-    if (path === '/refuse') {
-        response.writeHead(403).end();
-        return;
-    }
-    if (path === '/late') {
-        await setTimeout(500);
-    }
-    if (path === '/confirm') {
-        response.writeHead(202).flushHeaders();
-    }
     console.log(`${id} body ${await describeBody(request)}`);
-    if (response.headersSent) {
-        response.end('ok');
-        return;
-    }
     response.setHeader('Content-Type', path === '/events' ? 'text/event-stream' : 'text/html');
     const acceptsGzip = request.headers['accept-encoding'] === 'gzip';
     const body = acceptsGzip ? compress(response) : response;

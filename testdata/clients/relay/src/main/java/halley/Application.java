@@ -10,7 +10,6 @@ import java.util.HexFormat;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
-import java.util.concurrent.locks.LockSupport;
 
 /** The application that README.md describes. server.mjs is the same for Node. */
 final class Application extends HttpServlet {
@@ -36,17 +35,6 @@ final class Application extends HttpServlet {
         if (path.equals("/early")) {
             response.sendRedirect("/login");
             return;
-        }
-        if (path.equals("/refuse")) {
-            response.setStatus(HttpServletResponse.SC_FORBIDDEN);
-            return;
-        }
-        if (path.equals("/late")) {
-            LockSupport.parkNanos(500_000_000);
-        }
-        if (path.equals("/confirm")) {
-            response.setStatus(HttpServletResponse.SC_ACCEPTED);
-            response.flushBuffer();
         }
         System.out.println(id + " body " + describeBody(request));
         response.setContentType(path.equals("/events") ? "text/event-stream" : "text/html");
