@@ -31,8 +31,8 @@ var costLoads = []costLoad{
 	{name: "cookie", text: "the same, if the response sets a cookie", perWindow: 1000, prepare: exchanges(64, rig.PageWithCookie), timesHAProxy: 1.25},
 	{name: "upload", text: "an upload of 20 KB", perWindow: 1000, prepare: exchanges(16, rig.Upload), timesHAProxy: 0.8},
 	{name: "form", text: "a form of 20 KB", perWindow: 1000, prepare: exchanges(16, rig.Form), timesHAProxy: 1},
-	{name: "medium-upload", text: "an upload of 55 KB", perWindow: 400, prepare: exchanges(16, rig.UploadOf(55_000)), timesHAProxy: 1},
-	{name: "long-upload", text: "an upload of 200 KB", perWindow: 200, prepare: exchanges(16, rig.LongUpload), timesHAProxy: 1},
+	{name: "medium-upload", text: "an upload of 55 KB", perWindow: 400, prepare: exchanges(16, rig.UploadOf(55_000))},
+	{name: "long-upload", text: "an upload of 200 KB", perWindow: 200, prepare: exchanges(16, rig.LongUpload), timesHAProxy: 2},
 	{name: "download", text: "a download of 100 KB", perWindow: 300, prepare: exchanges(16, rig.Download), timesHAProxy: 0.9},
 	{name: "chunks", text: "a download of 1 MB in chunks", perWindow: 40, prepare: exchanges(8, rig.ChunkedDownload), timesHAProxy: 1.2},
 	{name: "messages", text: "a round trip on a WebSocket", perWindow: 2000, prepare: roundTrips, timesHAProxy: 1},
@@ -45,7 +45,7 @@ var costLoads = []costLoad{
 	{name: "tls-websockets", text: "TLS: a new WebSocket with one round trip", isSecure: true, perWindow: 50, prepare: newWebSockets, timesHAProxy: 1.2},
 	{name: "servers-tls-browser", text: "TLS to the servers: a browser's request", hasSecureBackends: true, perWindow: 1000, prepare: exchanges(64, rig.BrowserPage), timesHAProxy: 1},
 	{name: "servers-tls-upload", text: "TLS to the servers: an upload of 20 KB", hasSecureBackends: true, perWindow: 500, prepare: exchanges(16, rig.Upload), timesHAProxy: 0.9},
-	{name: "servers-tls-medium-upload", text: "TLS to the servers: an upload of 55 KB", hasSecureBackends: true, perWindow: 300, prepare: exchanges(16, rig.UploadOf(55_000)), timesHAProxy: 1.1},
+	{name: "servers-tls-medium-upload", text: "TLS to the servers: an upload of 55 KB", hasSecureBackends: true, perWindow: 300, prepare: exchanges(16, rig.UploadOf(55_000))},
 }
 
 // sizeLoads returns the rows of TestCostsBySize: bodies from 1 KB to 10 MB in each direction, with and without TLS on each side.

@@ -9,7 +9,8 @@ import (
 )
 
 // Read is conn.Read, but its system calls bypass Go's scheduler if conn is a plain socket. In a process that was idle, an
-// ordinary call wakes the runtime's monitor thread, which then polls until the process is idle again.
+// ordinary call wakes the runtime's monitor thread, which then polls until the process is idle again. While that thread sleeps,
+// nothing preempts a goroutine that computes for long. The next timer or ordinary call wakes it.
 func Read(conn net.Conn, p []byte) (int, error) {
 	raw := rawConnOf(conn)
 	if raw == nil || len(p) == 0 {
