@@ -38,6 +38,11 @@
 // otherwise, every client that may subscribe or publish may also create the channel. Rules apply when a client
 // subscribes or publishes, and when they change; see "Files".
 //
+// A placeholder for aud, sub or iss grants nothing if the claim is a list. Identity providers add audiences of their own to aud, and a
+// list is not a valid sub or iss.
+//
+// A number with a leading zero in a condition causes a warning. It matches only if its octal and decimal readings agree, as for 007.
+//
 // Rules do not apply to other comets of the cloud, to local sessions, or to what the program itself
 // publishes.
 //
