@@ -35,7 +35,8 @@ type Loop struct {
 	alarmAt  time.Duration // when run wakes by itself; 0: no alarm
 	overdue  int           // events dispatched while a due alarm is put off; 0: none is put off
 
-	reserve fdReserve
+	firstEvents []unix.EpollEvent // see dispatchFirstEvents
+	reserve     fdReserve
 }
 
 const scratchSize = 64 << 10
@@ -143,6 +144,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 				l.setAlarm(next)
 			}
 		}
+		l.dispatchFirstEvents()
 		if late && (l.alarmAt == 0 || l.overdue > 0) {
 			_ = l.file.SetReadDeadline(time.Time{}) // cannot fail: the file is open
 		}

@@ -37,7 +37,7 @@ type Socket struct {
 }
 
 // Adopt moves a connection into the loop, and leaves conn closed. The Close method of any wrapper around conn is not
-// called. On failure, conn is unchanged.
+// called. On failure, conn is unchanged. The handler gets Writable as soon as there is room to write, but not during the call.
 func (l *Loop) Adopt(s *Socket, conn Conn, h Handler) error {
 	if l.file == nil {
 		return ErrNoLoop

@@ -1,6 +1,10 @@
 package eventloop
 
-import "time"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // standInTime is how long a slot is kept for a connection that may never return.
 const standInTime = time.Second
@@ -35,7 +39,16 @@ func (in *standIn) giveSlotTo(s *Socket) bool {
 	}
 	s.takeSlotOf(&in.Socket)
 	in.unregister()
+	s.loop.firstEvents = append(s.loop.firstEvents, unix.EpollEvent{Events: unix.EPOLLOUT, Fd: s.slot, Pad: s.generation})
 	return true
+}
+
+// dispatchFirstEvents gives the sockets that have returned in this round the Writable that epoll reports for a new entry.
+func (l *Loop) dispatchFirstEvents() {
+	for i := 0; i < len(l.firstEvents); i++ { // A handler may add more.
+		l.dispatch(l.firstEvents[i])
+	}
+	l.firstEvents = l.firstEvents[:0]
 }
 
 func (s *Socket) takeSlotOf(former *Socket) {

@@ -42,6 +42,23 @@ func TestSocketThatHasMissedNothingIsNotRegisteredAgain(t *testing.T) {
 	}
 }
 
+func TestReturningSocketGetsAFirstEvent(t *testing.T) {
+	t.Parallel()
+	l, _ := startLoop(t)
+	told := make(chan Events, 10)
+	h := handlerFunc(func(_ *Socket, e Events) { told <- e })
+	_, first := adopted(t, l, h)
+	receive(t, told, "the kernel's first event")
+	do(t, l, func() {
+		if err := l.Adopt(new(Socket), first.ReleaseBare(), h); err != nil {
+			t.Error(err)
+		}
+	})
+	if e := receive(t, told, "the first event after the return"); e != Writable {
+		t.Errorf("got the events %b, want Writable", e)
+	}
+}
+
 func TestReturningSocketIsToldWhatItsFormerHandlerHasLeft(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -68,10 +85,22 @@ func TestReturningSocketIsToldWhatItsFormerHandlerHasLeft(t *testing.T) {
 		})
 		t.Run(name+" while it was away", func(t *testing.T) {
 			l, _ := startLoop(t)
-			client, bare := releasedBare(t, l)
-			c.act(client)
-			for isKept := true; isKept; {
-				do(t, l, func() { isKept = bare.standIn.Open() })
+			client, s := adopted(t, l, handlerFunc(func(*Socket, Events) {}))
+			var bare *BareConn
+			seen := make(chan Events, 1)
+			do(t, l, func() {
+				bare = s.ReleaseBare()
+				bare.standIn.handler = handlerFunc(func(s *Socket, e Events) {
+					bare.standIn.Ready(s, e)
+					if !s.Open() {
+						seen <- e
+					}
+				})
+				c.act(client)
+			})
+			t.Cleanup(func() { bare.Close() })
+			if e := receive(t, seen, "the stand-in's event"); e&c.want == 0 {
+				t.Fatalf("the stand-in got the events %b, want %b", e, c.want)
 			}
 			told := readopt(t, l, bare)
 			if e := receive(t, told, "the event"); e&c.want == 0 {

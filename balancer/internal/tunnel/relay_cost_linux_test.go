@@ -58,3 +58,20 @@ func TestUndeliveredMessageAfterOnlyRepliesCutsTheClientOff(t *testing.T) {
 		t.Error("the client is not cut off")
 	}
 }
+
+func TestClientThatLeavesWithoutAMessageOfItsFormerTunnelIsCutOff(t *testing.T) {
+	t.Parallel()
+	h := plain.newManualTunnel(t, time.Minute)
+	h.do(func() {
+		h.l.client.Write(muchMore) // as the former tunnel; the kernel keeps what the client does not take
+		h.l.reattacher = bystander{}
+		h.l.start(Preamble{})
+	})
+	h.client.CloseWrite()
+	h.expectEOF(h.comet)
+	h.comet.Close()
+	h.expectEnd(None)
+	if !h.isCutOff() {
+		t.Error("the client is not cut off")
+	}
+}

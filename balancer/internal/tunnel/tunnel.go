@@ -1,6 +1,6 @@
 // Package tunnel forwards WebSocket bytes unchanged between a client and a comet. It closes tunnels
 // gracefully: with a close frame if the stream is at a frame boundary, and after the comet's last
-// message if time allows.
+// message if time allows. A client that has left without a close frame, and lacks no message, gets none.
 //
 // The protocol is one state machine without I/O of its own (see relay). It is driven by an event loop, which serves many
 // tunnels without goroutines, or, where there is none, by two goroutines for each tunnel. An idle tunnel holds no buffer.
