@@ -2,6 +2,8 @@ package cookies
 
 import (
 	"bytes"
+	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -27,6 +29,30 @@ func TestFirst(t *testing.T) {
 	for headers, want := range values {
 		if got := First("id", bytes.Split([]byte(headers), []byte("\n"))...); string(got) != want {
 			t.Errorf("%q: %q, want %q", headers, got, want)
+		}
+	}
+}
+
+// Named searches where All splits, and both must find the same cookies.
+func TestNamedAgreesWithAll(t *testing.T) {
+	t.Parallel()
+	pieces := []string{"id", "id=", "; id=", "i", "d", "ID", "x", "=", ";", " ", "\t", `"`, ","}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 5000 {
+		headers := make([][]byte, random.IntN(4))
+		for i := range headers {
+			for range random.IntN(12) {
+				headers[i] = append(headers[i], pieces[random.IntN(len(pieces))]...)
+			}
+		}
+		var want [][]byte
+		for name, value := range All(headers...) {
+			if string(name) == "id" {
+				want = append(want, Unquote(value))
+			}
+		}
+		if got := slices.Collect(Named("id", headers...)); !slices.EqualFunc(got, want, bytes.Equal) {
+			t.Fatalf("%q: %q, want %q", headers, got, want)
 		}
 	}
 }
