@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/valyala/fasthttp"
-
-	"github.com/halleycomet/halley/internal/web/cookies"
 )
 
 // This file reads what decides whether an answer may tie its browser to a server.
@@ -28,57 +26,10 @@ func PostsFromOwnPage(h *fasthttp.RequestHeader) bool {
 	return found && h.IsPost() && bytes.EqualFold(host, h.Host())
 }
 
-// Response is what an answer's head says about cookies and caches. It is valid as long as that head is unchanged.
-type Response struct {
-	Status  int
-	Cookies [][]byte // the values of Set-Cookie
-
-	control, expires            [][]byte
-	hasCDNControl, hasValidator bool
-}
-
-// ResponseOf reads a parsed head.
-func ResponseOf(h *fasthttp.ResponseHeader) *Response {
-	r := &Response{Status: h.StatusCode()}
-	for name, value := range h.All() {
-		r.note(name, value)
-	}
-	return r
-}
-
-// Read replaces r with what the text of a well-formed head without folded lines says. It reuses the memory of r.
-func (r *Response) Read(status int, head []byte) {
-	*r = Response{Status: status, Cookies: r.Cookies[:0], control: r.control[:0], expires: r.expires[:0]}
-	_, lines, _ := bytes.Cut(head, []byte{'\n'})
-	for name, value, rest := Next(lines); len(name) > 0; name, value, rest = Next(rest) {
-		r.note(name, value)
-	}
-}
-
-// cdnControls are the headers that a CDN obeys in place of Cache-Control (RFC 9213).
-var cdnControls = [...]string{"CDN-Cache-Control", "Surrogate-Control"}
-
-func (r *Response) note(name, value []byte) {
-	is := func(known string) bool { return len(name) == len(known) && bytes.EqualFold(name, []byte(known)) }
-	switch {
-	case is(fasthttp.HeaderSetCookie):
-		r.Cookies = append(r.Cookies, value)
-	case is(fasthttp.HeaderCacheControl):
-		r.control = append(r.control, value)
-	case is(fasthttp.HeaderExpires):
-		r.expires = append(r.expires, value)
-	case is(fasthttp.HeaderETag), is(fasthttp.HeaderLastModified):
-		r.hasValidator = r.hasValidator || len(value) > 0
-	case slices.ContainsFunc(cdnControls[:], is):
-		r.hasCDNControl = r.hasCDNControl || len(value) > 0
-	}
-}
-
 // SetsCookie reports whether an answer sets a cookie with another name than except.
-func (r *Response) SetsCookie(except string) bool {
-	for _, line := range r.Cookies {
-		pair, _, _ := bytes.Cut(line, []byte{';'})
-		if name, _ := cookies.Split(pair); string(name) != except {
+func SetsCookie(h *fasthttp.ResponseHeader, except string) bool {
+	for name := range h.Cookies() {
+		if string(name) != except {
 			return true
 		}
 	}
@@ -86,17 +37,25 @@ func (r *Response) SetsCookie(except string) bool {
 }
 
 // IsPrivate reports whether an answer forbids shared caches to keep it (RFC 9111, 3).
-func (r *Response) IsPrivate() bool {
-	return (containsToken(r.control, []byte("private")) || containsToken(r.control, []byte("no-store"))) && !r.hasCDNControl
+func IsPrivate(h *fasthttp.ResponseHeader) bool {
+	control := h.PeekAll(fasthttp.HeaderCacheControl)
+	return (containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))) && !hasCDNCacheControl(h)
+}
+
+// cdnControls are the headers that a CDN obeys in place of Cache-Control (RFC 9213).
+var cdnControls = [...]string{"CDN-Cache-Control", "Surrogate-Control"}
+
+func hasCDNCacheControl(h *fasthttp.ResponseHeader) bool {
+	return slices.ContainsFunc(cdnControls[:], func(name string) bool { return len(h.Peek(name)) > 0 })
 }
 
 // InvitesCaching reports whether an answer has a lifetime or a validator, as static files do. Expires does not count if
 // it lies at the beginning of time, where servlet containers put it when they set a cookie.
-func (r *Response) InvitesCaching() bool {
-	if r.Status == fasthttp.StatusNotModified || r.hasCDNControl || r.hasValidator {
+func InvitesCaching(h *fasthttp.ResponseHeader) bool {
+	if h.StatusCode() == fasthttp.StatusNotModified || hasCDNCacheControl(h) {
 		return true
 	}
-	for _, list := range r.control {
+	for _, list := range h.PeekAll(fasthttp.HeaderCacheControl) {
 		for d := range bytes.SplitSeq(bytes.ToLower(list), []byte{','}) {
 			switch name, value, _ := bytes.Cut(bytes.TrimSpace(d), []byte{'='}); string(name) {
 			case "public", "max-age", "s-maxage":
@@ -106,11 +65,10 @@ func (r *Response) InvitesCaching() bool {
 			}
 		}
 	}
-	if len(r.expires) == 0 {
-		return false
-	}
-	expires, err := fasthttp.ParseHTTPDate(r.expires[0])
-	return err == nil && expires.Year() > 1970
+	expires, err := fasthttp.ParseHTTPDate(h.Peek(fasthttp.HeaderExpires))
+	hasExpiry := err == nil && expires.Year() > 1970
+	hasValidator := len(h.Peek(fasthttp.HeaderETag)) > 0 || len(h.Peek(fasthttp.HeaderLastModified)) > 0
+	return hasExpiry || hasValidator
 }
 
 // MakePrivate keeps shared caches from storing an answer. What it says to the browser's own cache stays.
