@@ -36,7 +36,7 @@ func debianImage(t *testing.T) string {
 		return image
 	}
 	must(t, os.MkdirAll(filepath.Dir(image), 0o755))
-	draft, err := os.MkdirTemp(filepath.Dir(image), "debian-draft-")
+	draft, err := os.MkdirTemp(filepath.Dir(image), "debian-draft-") //nolint:usetesting // It is renamed, and outlasts the test.
 	must(t, err)
 	must(t, os.Chmod(draft, 0o755))
 	run(t, "sh", "-c", bootstrap, "sh", draft)

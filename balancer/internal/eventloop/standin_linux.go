@@ -45,7 +45,7 @@ func (in *standIn) giveSlotTo(s *Socket) bool {
 
 // dispatchFirstEvents gives the sockets that have returned in this round the Writable that epoll reports for a new entry.
 func (l *Loop) dispatchFirstEvents() {
-	for i := 0; i < len(l.firstEvents); i++ { // A handler may add more.
+	for i := 0; i < len(l.firstEvents); i++ { //nolint:intrange // A handler may add more.
 		l.dispatch(l.firstEvents[i])
 	}
 	l.firstEvents = l.firstEvents[:0]
