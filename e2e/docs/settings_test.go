@@ -16,7 +16,7 @@ var settingSpan = regexp.MustCompile("`(?:--([a-z][a-z0-9-]*)(?:[ =][^`\n]*)?|([
 var otherNames = strings.Fields(`
 	help oort-ca-file tls-cert-file tls-key-file
 	and-others callback-polling client-id long-polling no-store permessage-deflate
-	halley-balancer halley-comet halley-store cometd-nodejs-client
+	halley-backups halley-balancer halley-comet halley-store cometd-nodejs-client
 	accept-proxy error-limit retry-on send-proxy server-template
 	force-conflicts values try-restart http-01-port build`)
 
