@@ -76,7 +76,9 @@ func ClarifyDial(err error, to netip.AddrPort) error {
 
 // NewPortCounter returns a function that tells how many connections one local address can have to one comet, or 0 if the system does
 // not say. Each health check calls it, so it asks the system only once a second.
-func NewPortCounter() func() int {
+func NewPortCounter() func() int { return newPortCounter(countPorts) }
+
+func newPortCounter(count func() int) func() int {
 	var mu sync.Mutex
 	var ports int
 	var readAt time.Time
@@ -84,7 +86,7 @@ func NewPortCounter() func() int {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(readAt) >= time.Second {
-			ports, readAt = countPorts(), time.Now()
+			ports, readAt = count(), time.Now()
 		}
 		return ports
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 )
 
 // queryCounter counts how often a relay asks the kernel for the unacknowledged bytes.
@@ -73,5 +74,58 @@ func TestClientThatLeavesWithoutAMessageOfItsFormerTunnelIsCutOff(t *testing.T) 
 	h.expectEnd(None)
 	if !h.isCutOff() {
 		t.Error("the client is not cut off")
+	}
+}
+
+// unacknowledging is a driver whose client never acknowledges what it is sent.
+type unacknowledging struct{ driver }
+
+func (unacknowledging) unacknowledged(side) int { return 1000 }
+
+// Each case differs in one way from that of a client which has left and lacks nothing.
+func TestClientThatMayNeedFinalFramesGetsThem(t *testing.T) {
+	t.Parallel()
+	leave := func(h *manualTunnel) {
+		h.client.CloseWrite()
+		h.expectEOF(h.comet)
+	}
+	pass := func(h *manualTunnel, from, to peer, frame []byte) {
+		from.Write(frame)
+		h.expectBytes(to, frame)
+	}
+	for name, prepare := range map[string]func(*manualTunnel){
+		"it is still there": func(*manualTunnel) {},
+		"it awaits the reply to its close frame": func(h *manualTunnel) {
+			pass(h, h.client, h.comet, wsframe.MaskedClose(wsframe.Normal))
+			leave(h)
+		},
+		"it lacks a message": func(h *manualTunnel) {
+			h.do(func() { h.l.driver = unacknowledging{h.l} })
+			pass(h, h.comet, h.client, wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`)))
+			leave(h)
+		},
+		"it has only a part of a message": func(h *manualTunnel) {
+			h.l.owner.(*owner).seesReplies.Store(true)
+			pass(h, h.comet, h.client, wsframetest.Frame(1, false, []byte(`[`), false))
+			leave(h)
+		},
+		"a close is pending": func(h *manualTunnel) {
+			leave(h)
+			h.l.reason.Store(uint32(CometDown))
+		},
+		"a graceful close is pending": func(h *manualTunnel) {
+			leave(h)
+			h.l.graceful.Store(uint32(Draining))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := plain.newManualTunnel(t, time.Minute)
+			h.do(func() { h.l.isDelivered, h.l.hasSentOnlyReplies = true, true })
+			prepare(h)
+			h.comet.Close()
+			h.expectBytes(h.client, wsframe.CloseFrame(wsframe.Restart))
+			h.expectEOF(h.client)
+		})
 	}
 }
