@@ -9,13 +9,12 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// isAPIRequest reports whether a request is for the comets' HTTP API. While no comet is known to have it, the path is left to
-// the application behind the balancer.
-func (b *Balancer) isAPIRequest(rq *request) bool {
-	return isUnderPath(&rq.ctx.Request.Header, endpoint.APIPath) && b.awaitAPISupport(rq)
-}
+// isAPIRequest reports whether a request is for the comets' HTTP API. That depends only on its path. A balancer cannot tell
+// a site without comets from one whose comets are all down, and the API's token must not reach other servers.
+func isAPIRequest(h *fasthttp.RequestHeader) bool { return isUnderPath(h, endpoint.APIPath) }
 
-// awaitAPISupport waits for the first checks, within the time that the request may wait for a comet.
+// awaitAPISupport reports whether a publish without a session is for the API, and not for a server such as Faye. It waits for
+// the first checks, within the time that the request may wait for a comet.
 func (b *Balancer) awaitAPISupport(rq *request) bool {
 	for seen := b.fleet.Snapshot(); !seen.Ready && b.waitOrPark(rq, rq.routeDeadline(fleet.Decision{}), seen) == waitFleetChanged; {
 		seen = b.fleet.Snapshot()

@@ -97,7 +97,7 @@ func TestAPIGoesOnlyToCometsThatOfferIt(t *testing.T) {
 						}
 					}
 				}
-				if older.got.Load()+foreign.got.Load() > 0 || gossiping.got.Load() == 0 || (listed.got.Load() == 0) != (cfg.Check == healthcheck.HTTP) {
+				if older.got.Load()+foreign.got.Load() > 0 || gossiping.got.Load() == 0 || listed.got.Load() == 0 {
 					t.Errorf("gossiping %d, listed %d, older %d, foreign %d", gossiping.got.Load(), listed.got.Load(), older.got.Load(), foreign.got.Load())
 				}
 			})
@@ -105,18 +105,63 @@ func TestAPIGoesOnlyToCometsThatOfferIt(t *testing.T) {
 	}
 }
 
-func TestAPIPathStaysTheApplications(t *testing.T) {
+// A balancer that has started during an outage knows no more than one in front of a site without comets.
+func TestAPITokenStaysFromTheApplicationBeforeAnyCometIsKnown(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		app, cfg := newAPIComet(t, "app", ""), apiConfig()
-		cfg.Limits.MaxBody = 100
-		b := startWithComets(t, cfg, &app.fakeComet)
-		if got := b.call("POST", apiPublish, strings.Repeat("x", 20000)); got.body != "app 20000" {
-			t.Errorf("%d %s", got.status, got.body)
+		app := newAPIComet(t, "app", "")
+		b := startWithComets(t, apiConfig(), &app.fakeComet)
+		got := b.call("POST", apiPublish, apiMessage)
+		if got.status != 503 || !strings.HasPrefix(got.body, `{"error":"no_comet","message":"no comet with HALLEY_API_TOKEN`) || app.got.Load() > 0 {
+			t.Errorf("got %d %s, and %d requests at the application; want no_comet and none", got.status, got.body, app.got.Load())
 		}
-		app.instead.Store(func(w http.ResponseWriter) bool { conn, _ := hijack(w); resetConn(conn); return true })
-		if got := b.call("POST", apiPublish, apiMessage, "Idempotency-Key: k"); got.status != 502 || app.got.Load() != 2 {
-			t.Errorf("%d %s after %d requests", got.status, got.body, app.got.Load())
+		if got := b.call("POST", "/cometd", apiMessage); got.body != "app 25" {
+			t.Errorf("a publish for a server such as Faye got %d %s, want that server's response", got.status, got.body)
+		}
+	})
+}
+
+func TestAPITokenStaysFromTheApplicationDuringALongOutage(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		ours, app, cfg := newAPIComet(t, "ours", endpoint.APIOffered), newAPIComet(t, "app", ""), apiConfig()
+		cfg.Comets, cfg.CheckInterval = []string{app.url()}, time.Minute
+		members := gossipOf(&ours.fakeComet)
+		b := runBalancer(t, cfg, members)
+		ours.offer.Store(endpoint.APIElsewhere)
+		members.set()
+		time.Sleep(time.Hour)
+		b.until("the comet is forgotten", func() bool { return !b.has(&ours.fakeComet) })
+		for _, path := range []string{apiPublish, "/cometd"} {
+			if got := b.call("POST", path, apiMessage); got.status != 503 || !strings.Contains(got.body, "no_comet") {
+				t.Errorf("%s: got %d %s, want 503 and no_comet", path, got.status, got.body)
+			}
+		}
+		if n := app.got.Load(); n > 0 {
+			t.Errorf("the application got %d requests with the token, want none", n)
+		}
+		next := newAPIComet(t, "next", endpoint.APIOffered)
+		members.set(&next.fakeComet)
+		b.until("a new comet takes the requests", func() bool { return b.call("POST", apiPublish, apiMessage).body == "next 25" })
+	})
+}
+
+// The page belongs to the program that embeds the comet, so only the Bayeux endpoint tells of the API.
+func TestChecksOfAPageFollowTheAPIOfAListedComet(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		embedded, cfg := newAPIComet(t, "embedded", endpoint.APIElsewhere), quickConfig()
+		cfg.Comets, cfg.Check, cfg.CheckPath = []string{embedded.url()}, healthcheck.HTTP, "/healthz"
+		b := runBalancer(t, cfg, nil)
+		for _, step := range []struct {
+			offer string
+			want  int
+		}{{endpoint.APIOffered, 200}, {"", 503}, {endpoint.APIOffered, 200}} {
+			embedded.offer.Store(step.offer)
+			time.Sleep(5 * cfg.CheckInterval)
+			if got := b.call("POST", apiPublish, apiMessage); got.status != step.want {
+				t.Errorf("with the offer %q: got %d %s, want %d", step.offer, got.status, got.body, step.want)
+			}
 		}
 	})
 }

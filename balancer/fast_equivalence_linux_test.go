@@ -59,8 +59,9 @@ func TestApplicationRequestsBothWays(t *testing.T) {
 	}
 }
 
-// varying matches what differs between any two balancers: the random part of a cookie, request IDs, and times.
-var varying = regexp.MustCompile(`((?:HALLEY_SERVER\w*|BAYEUX_BROWSER)=\w{8})\w{18}|(X-Request-Id: )[\w-]{16,}|("(?:time|seconds|waited|request_id)":)[^,}]+`)
+// varying matches what differs between any two balancers: the random part of a cookie, request IDs, and times, also the date of a refusal.
+var varying = regexp.MustCompile(`((?:HALLEY_SERVER\w*|BAYEUX_BROWSER)=\w{8})\w{18}|(X-Request-Id: )[\w-]{16,}|("(?:time|seconds|waited|request_id)":)[^,}]+` +
+	`|Date: .*\nRetry-After`)
 
 func mustBeAlike(t *testing.T, inLoop, inHandler string) {
 	t.Helper()
