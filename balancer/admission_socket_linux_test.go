@@ -10,7 +10,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -262,7 +262,7 @@ func (r *testBalancer) expectHandshakePlaces(when string, want int) {
 // upgrade. That has waited for a place for a second.
 type heldSocket struct {
 	scriptedSocket
-	limiter *concurrency.Limiter
+	limiter *limit.Places
 	free    func()
 }
 

@@ -6,19 +6,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // occupy takes more places than the limiter has, until free is called or their deadline has passed.
-func occupy(t *testing.T, l *concurrency.Limiter) (free func()) {
-	var places []*concurrency.Place
+func occupy(t *testing.T, l *limit.Places) (free func()) {
+	var places []*limit.Place
 	for address := range uint64(1000) {
 		places = append(places, l.Enter(address))
 	}
 	free = sync.OnceFunc(func() {
 		for _, p := range places {
-			p.End(concurrency.Unknown)
+			p.End(limit.Unknown)
 		}
 	})
 	t.Cleanup(free)

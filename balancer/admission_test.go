@@ -19,7 +19,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/ratelimit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -445,7 +445,7 @@ func TestFleetChangeRetriesAdmission(t *testing.T) {
 		next := func(turn time.Duration) {
 			b.admission.mu.Lock()
 			defer b.admission.mu.Unlock()
-			b.admission.handshakes = ratelimit.Limiter{}
+			b.admission.handshakes = limit.Rate{}
 			b.admission.handshakes.Reserve(b.admission.now(), turn, 0, 0)
 		}
 		next(time.Hour)

@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/room"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -59,9 +59,9 @@ func (b *answerBody) collect(ctx *fasthttp.RequestCtx, length int) (isCollected 
 // readWhileRoom reads the body until it ends, becomes too long to collect, or finds no more room. None of these is an error, because
 // the rest can be streamed.
 func (b *answerBody) readWhileRoom(ctx *fasthttp.RequestCtx, length int) ([]byte, error) {
-	const pieceCost = room.PieceSize * wholeBodyCost
+	const pieceCost = limit.PieceSize * wholeBodyCost
 	rq := b.rec.collectedFor
-	var buf room.Buffer
+	var buf limit.BodyBuffer
 	defer buf.Free()
 	err := buf.Fill(b, int64(length), maxCollectedAnswer, func() bool {
 		claim := rq.bodies.claimOf(ctx)
@@ -76,9 +76,9 @@ func (b *answerBody) readWhileRoom(ctx *fasthttp.RequestCtx, length int) ([]byte
 		return wouldLoseMessages
 	})
 	switch {
-	case errors.Is(err, room.ErrNoRoom):
+	case errors.Is(err, limit.ErrNoRoom):
 		rq.bodies.uncollected.Inc()
-	case err != nil && !errors.Is(err, room.ErrTooLarge):
+	case err != nil && !errors.Is(err, limit.ErrBodyTooLarge):
 		return nil, fmt.Errorf("collect response: %w", err)
 	}
 	return buf.Bytes(), nil

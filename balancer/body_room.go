@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
-	"github.com/halleycomet/halley/balancer/internal/room"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 )
 
 // This file puts all large bodies that the balancer collects under one bound. A request that finds no room waits for it, and is
@@ -34,12 +34,12 @@ func memoryLimit() int64 { return debug.SetMemoryLimit(-1) }
 
 // bodyRoom is a balancer's total for collected bodies, with its metrics.
 type bodyRoom struct {
-	total       *room.Total
+	total       *limit.Room
 	uncollected prometheus.Counter
 }
 
 func newBodyRoom(size int64) *bodyRoom {
-	return &bodyRoom{total: room.New(size), uncollected: prometheus.NewCounter(prometheus.CounterOpts{
+	return &bodyRoom{total: limit.NewRoom(size), uncollected: prometheus.NewCounter(prometheus.CounterOpts{
 		Namespace: "halley", Subsystem: "balancer", Name: "uncollected_answers_total",
 		Help: "Responses that were streamed unchanged, because there was no memory to collect them.",
 	})}
@@ -59,7 +59,7 @@ type claimKey struct{}
 // requestClaim ties a claim to its request. A response may be written long after its handler has returned, so the handler cannot
 // release the claim. fasthttp closes a user value when it is done with the request, however that has ended.
 type requestClaim struct {
-	claim   *room.Claim
+	claim   *limit.Claim
 	cleanup runtime.Cleanup
 }
 
@@ -71,12 +71,12 @@ func (c *requestClaim) Close() error {
 }
 
 // claimOf returns the claim of a request, which is made at the first call so that small requests cost nothing.
-func (r *bodyRoom) claimOf(ctx *fasthttp.RequestCtx) *room.Claim {
+func (r *bodyRoom) claimOf(ctx *fasthttp.RequestCtx) *limit.Claim {
 	c, ok := ctx.UserValue(claimKey{}).(*requestClaim)
 	if !ok {
 		c = &requestClaim{claim: r.total.NewClaim()}
 		// If a connection fails just as it is hijacked, fasthttp drops the request without closing its user values.
-		c.cleanup = runtime.AddCleanup(c, (*room.Claim).Release, c.claim)
+		c.cleanup = runtime.AddCleanup(c, (*limit.Claim).Release, c.claim)
 		ctx.SetUserValue(claimKey{}, c)
 	}
 	return c.claim

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -31,14 +31,14 @@ const (
 )
 
 // connUse is what a request uses its connection for.
-func (rq *request) connUse() permit.Use {
+func (rq *request) connUse() limit.Use {
 	switch {
 	case rq.Upgrade:
-		return permit.Tunnel
+		return limit.ForTunnel
 	case rq.out.Held && !rq.isAnsweredAtOnce():
-		return permit.Poll
+		return limit.ForPoll
 	}
-	return permit.Request
+	return limit.ForRequest
 }
 
 // isAnsweredAtOnce reports whether the comet will answer a request at once despite its connect, because the connect
@@ -54,11 +54,11 @@ func (rq *request) isAnsweredAtOnce() bool {
 // acquirePermit takes a permit to use the comet. If there is none, a handshake goes
 // to another comet, if one takes new sessions; everything else queues until there is
 // room or Limits.QueueTime is over. The failure says what became of it then.
-func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, *upstream.Failure) {
+func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (limit.Permit, *upstream.Failure) {
 	c, use := d.Comet.Current(), rq.connUse()
 	if rq.beginsSession() {
 		if fail := b.checkRoomForSession(c); fail != nil {
-			return permit.Permit{}, fail
+			return limit.Permit{}, fail
 		}
 	}
 	to := resourcesOf(c)
@@ -66,9 +66,9 @@ func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, 
 		return p, nil
 	}
 	b.fleet.ReportFull(c, to.permits.Conns())
-	ended := func(how queueResult, stage upstream.Stage, err error) (permit.Permit, *upstream.Failure) {
+	ended := func(how queueResult, stage upstream.Stage, err error) (limit.Permit, *upstream.Failure) {
 		to.counts.incCounter(b.metrics.queueResults, string(how))
-		return permit.Permit{}, &upstream.Failure{Stage: stage, Err: err}
+		return limit.Permit{}, &upstream.Failure{Stage: stage, Err: err}
 	}
 	if other, found := b.pickOtherComet(rq, d); found && other.Comet.LetsUsersIn() && !other.Comet.Is(Full) {
 		return ended(queueDiverted, upstream.Diverted, errAtLimit)
@@ -98,7 +98,7 @@ var errAtLimit = errors.New("the server has reached its limit")
 
 // waitInQueue waits in a comet's queue. A poll stops waiting when its client hangs up or the balancer stops;
 // other requests get the stop time to finish.
-func (b *Balancer) waitInQueue(rq *request, c *fleet.Comet, w *permit.Waiter) (permit.Permit, queueResult) {
+func (b *Balancer) waitInQueue(rq *request, c *fleet.Comet, w *limit.PermitWaiter) (limit.Permit, queueResult) {
 	rq.out.Worker.Blocking()
 	timer := time.NewTimer(rq.conf.Limits.QueueTime)
 	defer timer.Stop()
@@ -120,10 +120,10 @@ func (b *Balancer) waitInQueue(rq *request, c *fleet.Comet, w *permit.Waiter) (p
 	p, granted := resourcesOf(c).permits.Dequeue(w)
 	switch {
 	case !granted:
-		return permit.Permit{}, end
+		return limit.Permit{}, end
 	case end == queueClientGone || end == queueStopping:
 		p.Release()
-		return permit.Permit{}, end
+		return limit.Permit{}, end
 	}
 	return p, queueGranted // even if the timer has just fired
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
@@ -41,7 +41,7 @@ func TestQueueForAComet(t *testing.T) {
 				}
 			})
 			b.until("it is there, or queues", func() bool {
-				return resourcesOf(c).permits.InUse(permit.Request) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
+				return resourcesOf(c).permits.InUse(limit.ForRequest) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
 			})
 		}
 		b.untilState(a.fakeComet, lifecycle.Full)
@@ -87,7 +87,7 @@ func TestHandshakeAvoidsAFullComet(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.Comet.MaxConns = 1
 		b := runBalancer(t, cfg, gossipOf(a.fakeComet, other.fakeComet))
-		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(limit.ForTunnel)
 		cookie := sticky.NewCookie(b.comet(a.fakeComet).NameTag)
 		got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie)
 		if got.header.Get("Served-By") != "b" || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other.fakeComet).NameTag)) {
@@ -97,7 +97,7 @@ func TestHandshakeAvoidsAFullComet(t *testing.T) {
 			t.Errorf("%v went aside", n)
 		}
 		// With nowhere else to go it waits like all the rest.
-		s2, _ := resourcesOf(b.comet(other.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s2, _ := resourcesOf(b.comet(other.fakeComet)).permits.TryAcquire(limit.ForTunnel)
 		done := make(chan *httpResult)
 		go func() { done <- b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie) }()
 		b.until("it queues", func() bool {
@@ -120,7 +120,7 @@ func TestQueueTimeIsOver(t *testing.T) {
 		cfg.Origins = []string{"https://page.example"}
 		cfg.Limits.Comet.MaxConns, cfg.Limits.QueueTime = 1, 20*time.Millisecond
 		b := runBalancer(t, cfg, gossipOf(a.fakeComet))
-		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		s, _ := resourcesOf(b.comet(a.fakeComet)).permits.TryAcquire(limit.ForTunnel)
 		defer s.Release()
 		session := a.clientID()
 		batch := fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%[1]q,"data":1},{"id":"c","channel":"/meta/connect","clientId":%[1]q,"connectionType":"long-polling"}]`, session)
@@ -174,7 +174,7 @@ func TestQueueEnds(t *testing.T) {
 			t.Helper()
 			b.until(fmt.Sprint(n, " queue"), func() bool { return resourcesOf(c).permits.Waiters() == n })
 		}
-		s, _ := resourcesOf(c).permits.TryAcquire(permit.Poll)
+		s, _ := resourcesOf(c).permits.TryAcquire(limit.ForPoll)
 		if testenv.Linux { // Elsewhere, the balancer does not notice a hang-up.
 			conn := b.connection()
 			postRaw(t, conn, connectBody("1", a.clientID()))
@@ -231,14 +231,14 @@ func TestQueueAfterReload(t *testing.T) {
 		for i := range 2 {
 			wg.Go(func() { b.post(publishBody(fmt.Sprint(i), "x")) })
 			b.until("it is there, or queues", func() bool {
-				return resourcesOf(c).permits.InUse(permit.Request) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
+				return resourcesOf(c).permits.InUse(limit.ForRequest) == 1 && resourcesOf(c).permits.Waiters() == int64(i)
 			})
 		}
 		cfg.Limits.Comet.MaxWaiting = 2
 		if _, _, err := b.Reload(cfg); err != nil {
 			t.Fatal(err)
 		}
-		b.until("both are there", func() bool { return resourcesOf(c).permits.InUse(permit.Request) == 2 })
+		b.until("both are there", func() bool { return resourcesOf(c).permits.InUse(limit.ForRequest) == 2 })
 		for range 2 {
 			<-a.came
 			a.answer <- struct{}{}
@@ -258,15 +258,15 @@ func TestQueueEndsAsRoomComes(t *testing.T) {
 }
 
 func testQueueEndsAsRoomComes(t *testing.T, end queueResult, b *Balancer, v *upstream.HangupWatcher) {
-	g := permit.NewLimiter(func() *permit.Limits { return &permit.Limits{MaxHeld: 1, MaxQueue: 1} })
+	g := limit.NewPermits(func() *limit.PermitLimits { return &limit.PermitLimits{MaxHeld: 1, MaxQueue: 1} })
 	c := &fleet.Comet{Resources: &cometResources{permits: g}}
 	ends := map[queueResult]int{}
 	for n := 0; ends[end] == 0 || ends[queueGranted] == 0; n++ {
 		if n == 1000 {
 			t.Fatalf("the ends are %v", ends)
 		}
-		before, _ := g.TryAcquire(permit.Poll)
-		turn, ok := g.Enqueue(permit.Poll)
+		before, _ := g.TryAcquire(limit.ForPoll)
+		turn, ok := g.Enqueue(limit.ForPoll)
 		if !ok {
 			t.Fatal("no place in the queue")
 		}
@@ -275,8 +275,8 @@ func testQueueEndsAsRoomComes(t *testing.T, end queueResult, b *Balancer, v *ups
 		rq.out.Held, rq.out.Watcher = true, v
 		s, how := b.waitInQueue(rq, c, turn)
 		ends[how]++
-		if got := s != (permit.Permit{}); got != (how == queueGranted) || g.InUse(permit.Poll) != map[bool]int64{true: 1}[got] {
-			t.Fatalf("%s: it has room: %v; taken are %d", how, got, g.InUse(permit.Poll))
+		if got := s != (limit.Permit{}); got != (how == queueGranted) || g.InUse(limit.ForPoll) != map[bool]int64{true: 1}[got] {
+			t.Fatalf("%s: it has room: %v; taken are %d", how, got, g.InUse(limit.ForPoll))
 		}
 		s.Release()
 	}
@@ -285,12 +285,12 @@ func testQueueEndsAsRoomComes(t *testing.T, end queueResult, b *Balancer, v *ups
 // A comet holds a connect that is alone in its request and does not ask for an answer at
 // once. Faye's first one comes together with the subscribes of its application.
 func TestConnUse(t *testing.T) {
-	for body, want := range map[string]permit.Use{
-		connectBody("1", "x"): permit.Poll,
-		`[{"channel":"/meta/connect","advice":{"timeout":1000}}]`:               permit.Poll,
-		`[{"channel":"/meta/connect","advice":{"timeout":0}}]`:                  permit.Request,
-		`[{"channel":"/meta/connect"},{"channel":"/meta/subscribe"}]`:           permit.Request,
-		`[{"channel":"/meta/subscribe","clientId":"x","subscription":"/chat"}]`: permit.Request,
+	for body, want := range map[string]limit.Use{
+		connectBody("1", "x"): limit.ForPoll,
+		`[{"channel":"/meta/connect","advice":{"timeout":1000}}]`:               limit.ForPoll,
+		`[{"channel":"/meta/connect","advice":{"timeout":0}}]`:                  limit.ForRequest,
+		`[{"channel":"/meta/connect"},{"channel":"/meta/subscribe"}]`:           limit.ForRequest,
+		`[{"channel":"/meta/subscribe","clientId":"x","subscription":"/chat"}]`: limit.ForRequest,
 	} {
 		messages, err := bayeux.Parse([]byte(body))
 		if err != nil {

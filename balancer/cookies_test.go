@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -268,7 +268,7 @@ func TestBoundHandshakeWaitsForItsServer(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
 		b := startWithComets(t, cfg, a, c)
-		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(limit.ForTunnel)
 		defer full.Release()
 		for range 2 { // it turns out to be full, and is known to be
 			if got := b.post(handshakeBody, b.affinityOf(a)).one(t); !got.advises("handshake") {

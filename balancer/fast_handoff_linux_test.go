@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/workerpool"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -28,11 +28,11 @@ import (
 
 // A handoff that the server never takes over releases its permit and its comet connection, once.
 func TestHandoffReleasesPriorAttempt(t *testing.T) {
-	g := permit.NewLimiter(func() *permit.Limits { return &permit.Limits{} })
+	g := limit.NewPermits(func() *limit.PermitLimits { return &limit.PermitLimits{} })
 	for range 2 {
 		p, _ := poolOf(t)
 		w := connOf(t, p)
-		room, _ := g.TryAcquire(permit.Poll)
+		room, _ := g.TryAcquire(limit.ForPoll)
 		counted := loadCount{busy: new(atomic.Int64)}
 		counted.add(1)
 		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w, counted: counted}}
@@ -41,7 +41,7 @@ func TestHandoffReleasesPriorAttempt(t *testing.T) {
 		if n := g.Conns() + counted.busy.Load(); n != 0 || p.NumConns() != 0 {
 			t.Errorf("%d use the comet, %d connections", n, p.NumConns())
 		}
-		room, _ = g.TryAcquire(permit.Poll)
+		room, _ = g.TryAcquire(limit.ForPoll)
 		v = &handoff{prior: &priorAttempt{permit: room}} // it failed
 		v.freePriorAttempt()
 		if n := g.Conns(); n != 0 {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/framing"
@@ -170,7 +170,7 @@ func TestFastPathHoldsPolls(t *testing.T) {
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	postRaw(t, conn, connectBody("1", "x"))
 	b.until("it is held", func() bool {
-		return held.Load() == 1 && c.Load.Held.Load() == 1 && resourcesOf(c).permits.InUse(permit.Poll) == 1
+		return held.Load() == 1 && c.Load.Held.Load() == 1 && resourcesOf(c).permits.InUse(limit.ForPoll) == 1
 	})
 	waits := make(chan time.Duration, len(b.fast.loops))
 	b.fast.postToLoops(func(l *fastLoop) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/fasthttp/websocket"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -35,7 +35,7 @@ func gatedFleet(t *testing.T, serve http.HandlerFunc) (b *testBalancer, victim, 
 // awaitQueue waits until each client has a place at the survivor, or waits for one in its event loop.
 func (r *testBalancer) awaitQueue(survivor *fakeComet, exit string) {
 	r.t.Helper()
-	var s concurrency.Status
+	var s limit.PlacesStatus
 	r.until("all have reserved a place", func() bool {
 		s = resourcesOf(r.comet(survivor)).handshakes.Status()
 		return s.Waiting > 0 && s.Waiting+survivor.requests() == returningClients && int(r.fast.parked.Load()) == s.Waiting

@@ -16,7 +16,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -280,7 +280,7 @@ func TestLateHandshakeTellsItsAge(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Limits.Comet.MaxConns = 1
 		b, conn := v.run(cfg, gossipOf(a))
-		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(limit.ForTunnel)
 		time.AfterFunc(delay, full.Release)
 		for range 2 {
 			io.WriteString(conn, rawRequest(handshakeBody))

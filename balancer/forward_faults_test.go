@@ -22,7 +22,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -338,7 +338,7 @@ func (r *testBalancer) waitUntilSettled() {
 			if c.Load.Busy.Load() != 0 || c.Load.Held.Load() != 0 || g.Conns() != 0 || g.Waiters() != 0 {
 				return false
 			}
-			for u := range permit.Use(permit.NumUses) {
+			for u := range limit.Use(limit.NumUses) {
 				if g.InUse(u) != 0 || g.Queued(u) != 0 {
 					return false
 				}

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/concurrency"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -31,12 +31,12 @@ const maxUpgradeWait = 4 * time.Second
 // the fast path.
 type waitState struct {
 	arrived      time.Time
-	holdDeadline time.Time          // deadline for finding a comet; zero if it has not had to wait
-	jitter       time.Duration      // random extra wait before it is refused; 0 until chosen
-	refusal      *outcome           // the answer to give unless the fleet changes during the wait
-	socket       *webSocket         // the WebSocket that is changing comets; nil for a client's own request
-	reserved     *fleet.Decision    // the comet at which it has reserved a turn or a place
-	place        *concurrency.Place // among the handshakes or upgrades in progress at that comet; see admission_place.go
+	holdDeadline time.Time       // deadline for finding a comet; zero if it has not had to wait
+	jitter       time.Duration   // random extra wait before it is refused; 0 until chosen
+	refusal      *outcome        // the answer to give unless the fleet changes during the wait
+	socket       *webSocket      // the WebSocket that is changing comets; nil for a client's own request
+	reserved     *fleet.Decision // the comet at which it has reserved a turn or a place
+	place        *limit.Place    // among the handshakes or upgrades in progress at that comet; see admission_place.go
 
 	admitted        bool // it has passed the rate limit for new sessions
 	isReturn        bool // see handshakeTurn

@@ -14,7 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -209,7 +209,7 @@ func behindAFullComet(t *testing.T) (a *fakeComet, ask func(body string) parsedR
 	cfg := quickConfig()
 	cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
 	b := runBalancer(t, cfg, gossipOf(a))
-	full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+	full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(limit.ForTunnel)
 	conn := b.connection() // the fast path's, if there are any
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	br := bufio.NewReader(conn)
@@ -260,7 +260,7 @@ func TestPollBesideARefusedSubscribe(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
 		b, conn := v.run(cfg, gossipOf(a))
-		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(permit.Tunnel)
+		full, _ := resourcesOf(b.comet(a)).permits.TryAcquire(limit.ForTunnel)
 		defer full.Release()
 		batch := `[{"id":"4","channel":"/meta/connect","clientId":"%","connectionType":"long-polling"},` +
 			`{"id":"1","channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`

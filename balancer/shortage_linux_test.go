@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -37,9 +37,9 @@ func startWithPorts(t *testing.T, comets ...*fakeComet) *testBalancer {
 // occupy takes the permits of n WebSockets.
 func (r *testBalancer) occupy(c *fakeComet, n int) (release func()) {
 	r.t.Helper()
-	var taken []permit.Permit
+	var taken []limit.Permit
 	for range n {
-		p, ok := resourcesOf(r.comet(c)).permits.TryAcquire(permit.Tunnel)
+		p, ok := resourcesOf(r.comet(c)).permits.TryAcquire(limit.ForTunnel)
 		if !ok {
 			r.t.Fatalf("only %d of %d permits", len(taken), n)
 		}
@@ -67,7 +67,7 @@ func TestShortageKeepsPortsForSessions(t *testing.T) {
 	b.occupy(a, 1)
 	polled := make(chan *httpResult, 1)
 	go func() { polled <- b.post(connectBody("1", a.clientID())) }()
-	b.until("a poll queues at 95 %", func() bool { return permits.Queued(permit.Poll) == 1 })
+	b.until("a poll queues at 95 %", func() bool { return permits.Queued(limit.ForPoll) == 1 })
 	if got := b.post(publishBody("2", a.clientID())); got.one(t).failed() {
 		t.Errorf("a publish: %s", got.body)
 	}

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/testhook"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -88,7 +88,7 @@ func TestShortageOutlastsThePauseBetweenPolls(t *testing.T) {
 		b, _ := v.run(DefaultConfig(), gossipOf(a))
 		c := b.comet(a)
 		resourcesOf(c).permits.SetPorts(1)
-		poll, _ := resourcesOf(c).permits.TryAcquire(permit.Poll)
+		poll, _ := resourcesOf(c).permits.TryAcquire(limit.ForPoll)
 		for second, want := range []bool{false, false, true} {
 			if got := b.checkRoomForSession(c) == nil; got != want {
 				t.Errorf("room after %d s: %v", second, got)

@@ -1,22 +1,23 @@
-package concurrency
+package limit
 
 import (
+	"cmp"
 	"container/list"
 	"sync"
 	"time"
 )
 
 const (
-	// deadline is how long a request holds its place without a reply. CometD's clients have given up by then.
-	deadline = 10 * time.Second
+	// placeDeadline is how long a request holds its place without a reply. CometD's clients have given up by then.
+	placeDeadline = 10 * time.Second
 	// promptReply is the least patience that a client has left when its request has waited as long as it may.
 	promptReply = time.Second
 	// reviewInterval is how often a queue is checked for the places that the passing of time frees or adds.
 	reviewInterval = 50 * time.Millisecond
 )
 
-// Limiter has the places for one kind of request at one server. Its zero value is ready.
-type Limiter struct {
+// Places are those for one kind of request at one server. The zero value is ready.
+type Places struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	window  window
@@ -35,11 +36,11 @@ type client struct {
 	address uint64
 	held    int
 	queue   list.List     // of *Place, newest first
-	turn    *list.Element // in Limiter.turns, unless queue is empty
+	turn    *list.Element // in Places.turns, unless queue is empty
 }
 
 // Reserve returns a place that the caller may have to wait for. It must be ended in any case.
-func (l *Limiter) Reserve(address uint64) *Place {
+func (l *Places) Reserve(address uint64) *Place {
 	now := l.lock()
 	defer l.unlock(now)
 	c := l.clientAt(address)
@@ -61,7 +62,7 @@ func (l *Limiter) Reserve(address uint64) *Place {
 
 // Enter takes a place without waiting, for a request that has been admitted already. It returns nil if the address holds its
 // share of the places.
-func (l *Limiter) Enter(address uint64) *Place {
+func (l *Places) Enter(address uint64) *Place {
 	now := l.lock()
 	defer l.unlock(now)
 	c := l.clientAt(address)
@@ -74,7 +75,7 @@ func (l *Limiter) Enter(address uint64) *Place {
 }
 
 // Dismiss ends all waiting without a place, because the requests should be routed again.
-func (l *Limiter) Dismiss() {
+func (l *Places) Dismiss() {
 	now := l.lock()
 	defer l.unlock(now)
 	for l.turns.Len() > 0 {
@@ -83,31 +84,31 @@ func (l *Limiter) Dismiss() {
 	}
 }
 
-// Status describes a Limiter.
-type Status struct {
+// PlacesStatus describes [Places].
+type PlacesStatus struct {
 	Limit, Held, Waiting int
 }
 
-// Status returns the present state.
-func (l *Limiter) Status() Status {
+// PlacesStatus returns the present state.
+func (l *Places) Status() PlacesStatus {
 	now := l.lock()
 	defer l.unlock(now)
-	return Status{Limit: l.window.places(), Held: l.held.Len(), Waiting: l.waiting}
+	return PlacesStatus{Limit: l.window.places(), Held: l.held.Len(), Waiting: l.waiting}
 }
 
 // lock takes the lock, applies the deadlines, and returns the time.
-func (l *Limiter) lock() time.Time {
+func (l *Places) lock() time.Time {
 	l.mu.Lock()
 	now := time.Now()
 	l.window.advance(now)
-	for p := firstOf(&l.held); p != nil && now.Sub(p.began) > deadline; p = firstOf(&l.held) {
+	for p := firstOf(&l.held); p != nil && now.Sub(p.began) > placeDeadline; p = firstOf(&l.held) {
 		l.release(p, writtenOff)
 	}
 	return now
 }
 
 // unlock gives out the free places, releases the lock, and wakes those whose wait has ended.
-func (l *Limiter) unlock(now time.Time) {
+func (l *Places) unlock(now time.Time) {
 	l.admitWaiters(now)
 	if l.waiting > 0 {
 		l.window.openIfSilent(firstOf(&l.held).began)
@@ -124,15 +125,15 @@ func (l *Limiter) unlock(now time.Time) {
 	}
 }
 
-func (l *Limiter) review() {
+func (l *Places) review() {
 	now := l.lock()
 	defer l.unlock(now)
 	l.timer = nil
 }
 
-func (l *Limiter) hasRoom(places int) bool { return l.held.Len()-l.extra < places }
+func (l *Places) hasRoom(places int) bool { return l.held.Len()-l.extra < places }
 
-func (l *Limiter) admitWaiters(now time.Time) {
+func (l *Places) admitWaiters(now time.Time) {
 	places := l.window.places()
 	for l.hasRoom(places) {
 		turn := l.turns.Front()
@@ -150,7 +151,7 @@ func (l *Limiter) admitWaiters(now time.Time) {
 }
 
 // noteAccepted frees the places that an accepted request has overtaken.
-func (l *Limiter) noteAccepted(accepted *Place) {
+func (l *Places) noteAccepted(accepted *Place) {
 	l.window.noteAccepted(accepted.began, firstOf(&l.held).began)
 	for p := firstOf(&l.held); p.began.Before(accepted.began); p = firstOf(&l.held) {
 		l.window.addCredit(p.began)
@@ -169,7 +170,7 @@ func firstOf(places *list.List) *Place {
 // hasShareOf reports whether the address has to leave the rest of the places to others.
 func (c *client) hasShareOf(places int) bool { return c.held >= places*7/8 }
 
-func (l *Limiter) clientAt(address uint64) *client {
+func (l *Places) clientAt(address uint64) *client {
 	if l.clients == nil {
 		l.clients = map[uint64]*client{}
 	}
@@ -179,7 +180,7 @@ func (l *Limiter) clientAt(address uint64) *client {
 	return l.clients[address]
 }
 
-func (l *Limiter) leaveQueue(p *Place) {
+func (l *Places) leaveQueue(p *Place) {
 	c := p.client
 	c.queue.Remove(p.at)
 	l.waiting--
@@ -193,7 +194,7 @@ func (l *Limiter) leaveQueue(p *Place) {
 	}
 }
 
-func (l *Limiter) hold(p *Place, now time.Time) {
+func (l *Places) hold(p *Place, now time.Time) {
 	p.state = held
 	p.began = now
 	p.at = l.held.PushBack(p)
@@ -206,7 +207,7 @@ func (l *Limiter) hold(p *Place, now time.Time) {
 }
 
 // release frees a place or withdraws it from the queue, and leaves it in the state to.
-func (l *Limiter) release(p *Place, to state) {
+func (l *Places) release(p *Place, to state) {
 	from := p.state
 	p.state = to
 	c := p.client
@@ -226,4 +227,34 @@ func (l *Limiter) release(p *Place, to state) {
 	if c.held == 0 && c.queue.Len() == 0 {
 		delete(l.clients, c.address)
 	}
+}
+
+// assumedWorkers is how many requests a server is taken to work on at once, if it has been sent fewer.
+const assumedWorkers = 8
+
+// pace estimates how fast a server accepts requests. Drains go by it, and the window does not. Its zero value is ready.
+type pace struct {
+	secondsEach float64 // a moving average
+}
+
+// add records the latency of an accepted request, which was one of so many in progress.
+func (p *pace) add(latency time.Duration, inProgress int) {
+	sample := max(latency, time.Millisecond).Seconds() / float64(max(inProgress, assumedWorkers))
+	p.secondsEach = (3*cmp.Or(p.secondsEach, sample) + sample) / 4
+}
+
+// perSecond returns the estimate. Without a sample, a request is taken to need a second.
+func (p *pace) perSecond() float64 { return 1 / cmp.Or(p.secondsEach, 1.0/assumedWorkers) }
+
+// SlowerPace estimates how many requests a second the slower of two limiters can have accepted.
+// One that has accepted nothing yet does not count.
+func SlowerPace(a, b *Places) float64 {
+	slower := pace{secondsEach: max(a.secondsEach(), b.secondsEach())}
+	return slower.perSecond()
+}
+
+func (l *Places) secondsEach() float64 {
+	now := l.lock()
+	defer l.unlock(now)
+	return l.pace.secondsEach
 }

@@ -1,4 +1,4 @@
-package room
+package limit
 
 import (
 	"sync"
@@ -12,7 +12,7 @@ const patience = 5 * time.Second
 
 func reserve(c *Claim, size int64) bool { return c.Reserve(size, patience, func() {}) }
 
-func wantUsed(t *testing.T, total *Total, want int64) {
+func wantUsed(t *testing.T, total *Room, want int64) {
 	t.Helper()
 	if got := total.Used(); got != want {
 		t.Errorf("%d bytes are used, want %d", got, want)
@@ -21,7 +21,7 @@ func wantUsed(t *testing.T, total *Total, want int64) {
 
 func TestEachWayHasItsCeiling(t *testing.T) {
 	t.Parallel()
-	total := New(800)
+	total := NewRoom(800)
 	c := total.NewClaim()
 	for c.TakeOptional(1) {
 	}
@@ -42,7 +42,7 @@ func TestEachWayHasItsCeiling(t *testing.T) {
 func TestBodiesThatFillTheTotalHalfReadAllFinish(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		total := New(800)
+		total := NewRoom(800)
 		var claims []*Claim
 		for c := total.NewClaim(); c.Take(70); c = total.NewClaim() {
 			claims = append(claims, c)
@@ -69,7 +69,7 @@ func TestNobodyOvertakesAWaiterUntilItGivesUp(t *testing.T) {
 	t.Parallel()
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
-		total, began := New(800), time.Now()
+		total, began := NewRoom(800), time.Now()
 		reserve(total.NewClaim(), 100)
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -91,7 +91,7 @@ func TestNobodyOvertakesAWaiterUntilItGivesUp(t *testing.T) {
 
 func TestCollectionIsDueOnceAndOnlyWhenCrowded(t *testing.T) {
 	t.Parallel()
-	total := New(800)
+	total := NewRoom(800)
 	c := total.NewClaim()
 	c.Take(300)
 	c.Release()

@@ -1,4 +1,4 @@
-package permit
+package limit
 
 import (
 	"math/rand/v2"
@@ -7,22 +7,22 @@ import (
 	"testing"
 )
 
-func newTestLimiter(l Limits) *Limiter {
-	return NewLimiter(func() *Limits { return &l })
+func newTestLimiter(l PermitLimits) *Permits {
+	return NewPermits(func() *PermitLimits { return &l })
 }
 
 // Each limit applies only to its own use, and releasing a permit makes room.
-func TestLimiterLimits(t *testing.T) {
+func TestPermitLimits(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		limits Limits
+		limits PermitLimits
 		room   [NumUses]int // requests, polls, tunnels that find room one after the other
 	}{
-		{"none", Limits{}, [NumUses]int{9, 9, 9}},
-		{"connections", Limits{MaxConns: 4}, [NumUses]int{4, 0, 0}},
-		{"held", Limits{MaxHeld: 2}, [NumUses]int{9, 2, 9}},
-		{"waiting", Limits{MaxWaiting: 3}, [NumUses]int{3, 9, 9}},
-		{"all", Limits{MaxConns: 6, MaxHeld: 2, MaxWaiting: 3}, [NumUses]int{3, 2, 1}},
+		{"none", PermitLimits{}, [NumUses]int{9, 9, 9}},
+		{"connections", PermitLimits{MaxConns: 4}, [NumUses]int{4, 0, 0}},
+		{"held", PermitLimits{MaxHeld: 2}, [NumUses]int{9, 2, 9}},
+		{"waiting", PermitLimits{MaxWaiting: 3}, [NumUses]int{3, 9, 9}},
+		{"all", PermitLimits{MaxConns: 6, MaxHeld: 2, MaxWaiting: 3}, [NumUses]int{3, 2, 1}},
 	} {
 		g := newTestLimiter(c.limits)
 		var slots []Permit
@@ -41,26 +41,26 @@ func TestLimiterLimits(t *testing.T) {
 		for _, s := range slots {
 			s.Release()
 		}
-		if n := g.Conns(); n != 0 || g.InUse(Poll) != 0 || g.InUse(Request) != 0 {
+		if n := g.Conns(); n != 0 || g.InUse(ForPoll) != 0 || g.InUse(ForRequest) != 0 {
 			t.Errorf("%s: %d are left", c.name, n)
 		}
 	}
 }
 
 // Each use has a FIFO queue, which new arrivals do not overtake.
-func TestLimiterQueue(t *testing.T) {
-	g := newTestLimiter(Limits{MaxHeld: 1, MaxWaiting: 1, MaxQueue: 4})
-	poll, _ := g.TryAcquire(Poll)
-	request, _ := g.TryAcquire(Request)
-	var turns []*Waiter
-	for _, u := range []Use{Poll, Request, Poll, Request} {
+func TestPermitQueue(t *testing.T) {
+	g := newTestLimiter(PermitLimits{MaxHeld: 1, MaxWaiting: 1, MaxQueue: 4})
+	poll, _ := g.TryAcquire(ForPoll)
+	request, _ := g.TryAcquire(ForRequest)
+	var turns []*PermitWaiter
+	for _, u := range []Use{ForPoll, ForRequest, ForPoll, ForRequest} {
 		turn, ok := g.Enqueue(u)
 		if !ok {
 			t.Fatal("no place in the queue")
 		}
 		turns = append(turns, turn)
 	}
-	if _, ok := g.Enqueue(Poll); ok {
+	if _, ok := g.Enqueue(ForPoll); ok {
 		t.Error("a fifth place")
 	}
 	want := func(ready ...bool) {
@@ -81,7 +81,7 @@ func TestLimiterQueue(t *testing.T) {
 	want(false, false, false, false)
 	request.Release() // no poll may have it
 	want(false, true, false, false)
-	if _, ok := g.TryAcquire(Request); ok {
+	if _, ok := g.TryAcquire(ForRequest); ok {
 		t.Error("somebody went before those who queue")
 	}
 	poll.Release()
@@ -94,7 +94,7 @@ func TestLimiterQueue(t *testing.T) {
 		t.Error("turn 2 has a slot")
 	}
 	second.Release()
-	if s, ok := g.TryAcquire(Poll); !ok {
+	if s, ok := g.TryAcquire(ForPoll); !ok {
 		t.Error("nobody queues any more, and there is room")
 	} else {
 		s.Release()
@@ -107,11 +107,11 @@ func TestLimiterQueue(t *testing.T) {
 }
 
 // A comet that was full has room again only when it is a tenth below its limits.
-func TestLimiterHeadroom(t *testing.T) {
-	g := newTestLimiter(Limits{MaxConns: 10})
+func TestPermitHeadroom(t *testing.T) {
+	g := newTestLimiter(PermitLimits{MaxConns: 10})
 	var slots []Permit
 	for range 10 {
-		s, _ := g.TryAcquire(Tunnel)
+		s, _ := g.TryAcquire(ForTunnel)
 		slots = append(slots, s)
 	}
 	for i, want := range []bool{false, true, true} {
@@ -120,14 +120,14 @@ func TestLimiterHeadroom(t *testing.T) {
 			t.Errorf("%d left: %v", i+1, g.HasHeadroom())
 		}
 	}
-	if one := newTestLimiter(Limits{MaxHeld: 1}); !one.HasHeadroom() {
+	if one := newTestLimiter(PermitLimits{MaxHeld: 1}); !one.HasHeadroom() {
 		t.Error("nobody is there, and there is no room")
 	}
 }
 
 // Under concurrent use, no limit is exceeded, no wake-up is lost and no permit leaks.
-func TestLimiterConcurrently(t *testing.T) {
-	limits := Limits{MaxConns: 5, MaxHeld: 3, MaxWaiting: 3, MaxQueue: 1000}
+func TestPermitsConcurrently(t *testing.T) {
+	limits := PermitLimits{MaxConns: 5, MaxHeld: 3, MaxWaiting: 3, MaxQueue: 1000}
 	g := newTestLimiter(limits)
 	var now, most atomic.Int64
 	var wg sync.WaitGroup
@@ -168,13 +168,13 @@ func TestLimiterConcurrently(t *testing.T) {
 	}
 }
 
-func BenchmarkLimiter(b *testing.B) {
-	for name, l := range map[string]Limits{"unlimited": {}, "limited": {MaxConns: 1000, MaxWaiting: 1000}} {
+func BenchmarkPermits(b *testing.B) {
+	for name, l := range map[string]PermitLimits{"unlimited": {}, "limited": {MaxConns: 1000, MaxWaiting: 1000}} {
 		b.Run(name, func(b *testing.B) {
 			g := newTestLimiter(l)
 			b.ReportAllocs()
 			for b.Loop() {
-				s, _ := g.TryAcquire(Request)
+				s, _ := g.TryAcquire(ForRequest)
 				s.Release()
 			}
 		})
@@ -183,10 +183,10 @@ func BenchmarkLimiter(b *testing.B) {
 
 // Under MaxConns, waiters are served in order of arrival across uses. When a limit is raised, waiters go before new
 // arrivals.
-func TestLimiterOrder(t *testing.T) {
-	for _, order := range [][]Use{{Poll, Request}, {Request, Poll}} {
-		g := newTestLimiter(Limits{MaxConns: 1, MaxQueue: 4})
-		tunnel, _ := g.TryAcquire(Tunnel)
+func TestPermitOrder(t *testing.T) {
+	for _, order := range [][]Use{{ForPoll, ForRequest}, {ForRequest, ForPoll}} {
+		g := newTestLimiter(PermitLimits{MaxConns: 1, MaxQueue: 4})
+		tunnel, _ := g.TryAcquire(ForTunnel)
 		first, _ := g.Enqueue(order[0])
 		second, _ := g.Enqueue(order[1])
 		tunnel.Release()
@@ -194,12 +194,12 @@ func TestLimiterOrder(t *testing.T) {
 			t.Errorf("%v: granted %v, %v", order, first.granted, second.granted)
 		}
 	}
-	limits := &Limits{MaxHeld: 1, MaxQueue: 4}
-	g := NewLimiter(func() *Limits { return limits })
-	g.TryAcquire(Poll)
-	waits, _ := g.Enqueue(Poll)
-	limits = &Limits{MaxHeld: 2, MaxQueue: 4}
-	if _, ok := g.TryAcquire(Poll); ok || !waits.granted {
+	limits := &PermitLimits{MaxHeld: 1, MaxQueue: 4}
+	g := NewPermits(func() *PermitLimits { return limits })
+	g.TryAcquire(ForPoll)
+	waits, _ := g.Enqueue(ForPoll)
+	limits = &PermitLimits{MaxHeld: 2, MaxQueue: 4}
+	if _, ok := g.TryAcquire(ForPoll); ok || !waits.granted {
 		t.Errorf("who came entered: %v; who waited did: %v", ok, waits.granted)
 	}
 }

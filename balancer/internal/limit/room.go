@@ -1,18 +1,4 @@
-// Package room bounds the memory of all the bodies that a balancer collects.
-//
-// A [Buffer] reads a body in pieces, so that its memory grows only as the bytes arrive. A request pays for those pieces through its
-// [Claim] on the balancer's [Total]. There are three ways to get room, each with its own ceiling:
-//
-//	Claim.TakeOptional  half of the total    for a body that can be streamed instead
-//	Claim.Take          seven eighths        for the next piece of a body that must be collected
-//	Claim.Reserve       the whole total      for all that such a body still needs
-//
-// Only Reserve waits. Bodies that have partly arrived cannot deadlock, because they leave an eighth for reservations, a claim with a
-// reservation never waits again, and the first in the queue is served whenever no reservation is held. The last rule also lets a body
-// pass that is larger than the total, which can therefore be exceeded by one body.
-//
-// The package starts no goroutine. Its only lock, Total.mu, is a leaf.
-package room
+package limit
 
 import (
 	"container/list"
@@ -20,8 +6,8 @@ import (
 	"time"
 )
 
-// Total is the memory that all claims share. It is safe for any goroutine.
-type Total struct {
+// Room is the memory that all claims share. It is safe for any goroutine.
+type Room struct {
 	size int64
 
 	mu sync.Mutex
@@ -29,21 +15,21 @@ type Total struct {
 	used         int64
 	garbage      int64     // what was released since IsCollectionDue last returned true
 	reservations int       // claims that hold one
-	queue        list.List // of *waiter, oldest first; each connection has at most one
+	queue        list.List // of *roomWaiter, oldest first; each connection has at most one
 }
 
-// waiter is a claim that waits for its reservation.
-type waiter struct {
+// roomWaiter is a claim that waits for its reservation.
+type roomWaiter struct {
 	claim   *Claim
 	size    int64
 	granted chan struct{}
 }
 
-// New returns a total of size bytes.
-func New(size int64) *Total { return &Total{size: size} }
+// NewRoom returns room for a total of size bytes.
+func NewRoom(size int64) *Room { return &Room{size: size} }
 
 // Used returns how many bytes all claims hold.
-func (t *Total) Used() int64 {
+func (t *Room) Used() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.used
@@ -51,7 +37,7 @@ func (t *Total) Used() int64 {
 
 // IsCollectionDue reports whether the caller should run the garbage collector before it copies a body. Left alone, the collector lets
 // the heap grow to twice what is in use, which a crowded total cannot afford. Only one caller is told for each lot of garbage.
-func (t *Total) IsCollectionDue() bool {
+func (t *Room) IsCollectionDue() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	isCrowded := t.used > t.size/3
@@ -64,7 +50,7 @@ func (t *Total) IsCollectionDue() bool {
 
 // Claim is the room that one request holds. Only one goroutine may use it at a time.
 type Claim struct {
-	total *Total
+	total *Room
 
 	// Guarded by total.mu.
 	held       int64
@@ -72,7 +58,7 @@ type Claim struct {
 }
 
 // NewClaim returns a claim that holds nothing yet.
-func (t *Total) NewClaim() *Claim { return &Claim{total: t} }
+func (t *Room) NewClaim() *Claim { return &Claim{total: t} }
 
 // Take adds n bytes to the claim, unless they are needed for reservations.
 func (c *Claim) Take(n int64) bool { return c.takeBelow(n, c.total.size-c.total.size/8) }
@@ -102,7 +88,7 @@ func (c *Claim) Overdraw(n int64) {
 // beforeWait first. A claim may have only one reservation.
 func (c *Claim) Reserve(size int64, patience time.Duration, beforeWait func()) bool {
 	t := c.total
-	w := &waiter{claim: c, size: size, granted: make(chan struct{})}
+	w := &roomWaiter{claim: c, size: size, granted: make(chan struct{})}
 	t.mu.Lock()
 	entry := t.queue.PushBack(w)
 	t.serveQueue()
@@ -154,9 +140,9 @@ func (c *Claim) resize(size int64) {
 }
 
 // serveQueue grants reservations in the order of their arrival, so that a large one is not starved. It is called with the lock held.
-func (t *Total) serveQueue() {
+func (t *Room) serveQueue() {
 	for first := t.queue.Front(); first != nil; first = t.queue.Front() {
-		w := first.Value.(*waiter)
+		w := first.Value.(*roomWaiter)
 		fits := t.used-w.claim.held+w.size <= t.size
 		if !fits && t.reservations > 0 {
 			return

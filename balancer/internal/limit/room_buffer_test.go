@@ -1,4 +1,4 @@
-package room
+package limit
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ func FuzzFill(f *testing.F) {
 		if endsWithData {
 			src = iotest.DataErrReader(src)
 		}
-		var buf Buffer
+		var buf BodyBuffer
 		asked := 0
 		err := buf.Fill(src, int64(length), int(limit), func() bool { asked++; return asked <= int(grants) })
 		if cap(buf.head) > SmallBody+1 || len(buf.pieces) > int(grants) || len(buf.pieces)*PieceSize > buf.Len()+PieceSize {
@@ -51,7 +51,7 @@ func FuzzFill(f *testing.F) {
 		switch {
 		case err == nil:
 			isRight = len(got) == len(sent) && len(got) <= int(limit)
-		case errors.Is(err, ErrTooLarge):
+		case errors.Is(err, ErrBodyTooLarge):
 			isRight = len(got) == int(limit)+1
 		case errors.Is(err, ErrNoRoom):
 			isRight = asked == int(grants)+1

@@ -1,4 +1,4 @@
-package room
+package limit
 
 import (
 	"bytes"
@@ -19,17 +19,17 @@ const (
 	unknownBodyHead = 512
 )
 
-// The errors of [Buffer.Fill], in addition to those of its source.
+// The errors of [BodyBuffer.Fill], in addition to those of its source.
 var (
-	ErrTooLarge = errors.New("body too large")
-	ErrNoRoom   = errors.New("no room for the body")
+	ErrBodyTooLarge = errors.New("body too large")
+	ErrNoRoom       = errors.New("no room for the body")
 )
 
 // Pieces are reused, because as garbage they would let the heap grow far beyond what is in use.
 var pieces = sync.Pool{New: func() any { return new([PieceSize]byte) }}
 
-// Buffer collects one body. Its zero value is ready for use.
-type Buffer struct {
+// BodyBuffer collects one body. Its zero value is ready for use.
+type BodyBuffer struct {
 	head   []byte // the beginning, which needs no room
 	pieces []*[PieceSize]byte
 	size   int
@@ -38,7 +38,7 @@ type Buffer struct {
 // Fill reads src to its end. length is the announced length, or negative if there is none. Fill calls mayGrow before each piece, and
 // returns ErrNoRoom if that refuses. It returns ErrTooLarge when it has read one byte more than limit. After any error, the
 // buffer has all that was read.
-func (b *Buffer) Fill(src io.Reader, length int64, limit int, mayGrow func() bool) error {
+func (b *BodyBuffer) Fill(src io.Reader, length int64, limit int, mayGrow func() bool) error {
 	b.head = make([]byte, headSize(length))
 	space := b.head
 	for {
@@ -51,7 +51,7 @@ func (b *Buffer) Fill(src io.Reader, length int64, limit int, mayGrow func() boo
 		maybeSmall := length <= SmallBody && b.size <= SmallBody
 		switch {
 		case b.size > limit:
-			return ErrTooLarge
+			return ErrBodyTooLarge
 		case err == io.EOF:
 			return nil
 		case err != nil:
@@ -81,10 +81,10 @@ func headSize(length int64) int64 {
 }
 
 // Len returns how many bytes were read.
-func (b *Buffer) Len() int { return b.size }
+func (b *BodyBuffer) Len() int { return b.size }
 
 // Bytes returns what was read. The result stays valid after Free.
-func (b *Buffer) Bytes() []byte {
+func (b *BodyBuffer) Bytes() []byte {
 	if len(b.pieces) == 0 {
 		return b.head[:b.size]
 	}
@@ -99,9 +99,9 @@ func (b *Buffer) Bytes() []byte {
 }
 
 // Free empties the buffer, and lets other buffers use its pieces.
-func (b *Buffer) Free() {
+func (b *BodyBuffer) Free() {
 	for _, piece := range b.pieces {
 		pieces.Put(piece)
 	}
-	*b = Buffer{}
+	*b = BodyBuffer{}
 }

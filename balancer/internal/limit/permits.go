@@ -1,6 +1,4 @@
-// Package permit limits the connections in use to one comet, and queues the requests that exceed a limit. It has no
-// goroutines, and its one lock is a leaf.
-package permit
+package limit
 
 import (
 	"container/list"
@@ -13,31 +11,31 @@ import (
 type Use uint8
 
 const (
-	// Request: a request that waits for its answer, and that the comet has no
+	// ForRequest: a request that waits for its answer, and that the comet has no
 	// reason to hold.
-	Request Use = iota
-	// Poll: a request with a /meta/connect, which the comet may hold.
-	Poll
-	// Tunnel: a WebSocket, from its upgrade on.
-	Tunnel
+	ForRequest Use = iota
+	// ForPoll: a request with a /meta/connect, which the comet may hold.
+	ForPoll
+	// ForTunnel: a WebSocket, from its upgrade on.
+	ForTunnel
 
-	NumUses = int(Tunnel) + 1
+	NumUses = int(ForTunnel) + 1
 )
 
 // String is the metric label.
 func (u Use) String() string { return [NumUses]string{"request", "poll", "tunnel"}[u] }
 
-// Limits are the balancer's CometLimits. 0 is no limit, except that a MaxQueue of 0 allows no queue.
-type Limits struct{ MaxConns, MaxHeld, MaxWaiting, MaxQueue int }
+// PermitLimits are the balancer's CometLimits. 0 is no limit, except that a MaxQueue of 0 allows no queue.
+type PermitLimits struct{ MaxConns, MaxHeld, MaxWaiting, MaxQueue int }
 
-// Limiter counts the connections in use to one comet and enforces Limits. Requests over a
+// Permits counts the connections in use to one comet and enforces PermitLimits. Requests over a
 // limit may wait in a FIFO queue, one per use; new arrivals never overtake it.
 //
 // Counting is lock-free, as are acquiring and releasing while the queues are empty. mu is never held
 // together with another lock.
-type Limiter struct {
+type Permits struct {
 	// Fixed after construction.
-	limits func() *Limits // returns the current limits
+	limits func() *PermitLimits // returns the current limits
 
 	// Safe for any goroutine.
 	ports   atomic.Int64 // see SetPorts
@@ -48,26 +46,26 @@ type Limiter struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	queues [NumUses]list.List // of *Waiter, oldest first
+	queues [NumUses]list.List // of *PermitWaiter, oldest first
 	next   uint64             // number of the next waiter
 }
 
-// NewLimiter returns a limiter that calls limits whenever it needs them, so they may change.
-func NewLimiter(limits func() *Limits) *Limiter {
-	return &Limiter{limits: limits}
+// NewPermits returns permits that call limits whenever they need them, so the limits may change.
+func NewPermits(limits func() *PermitLimits) *Permits {
+	return &Permits{limits: limits}
 }
 
 // Permit is the right to use one connection, until Release is called. The zero value is
 // none.
 type Permit struct {
-	limiter *Limiter
+	limiter *Permits
 	use     Use
 }
 
 // TryAcquire takes a permit if there is room and no request is queued for one. It is meant for the fast path:
 // no lock, no allocation, two atomic additions. If ok, the caller must call Release once, when the answer
 // has been relayed or the tunnel has ended. Otherwise it may call Enqueue.
-func (l *Limiter) TryAcquire(u Use) (p Permit, ok bool) {
+func (l *Permits) TryAcquire(u Use) (p Permit, ok bool) {
 	if l.queued[u].Load() > 0 || !l.tryTakePermit(u) {
 		if l.waiters.Load() > 0 {
 			l.GrantWaiters() // the failed tryTakePermit may have briefly blocked a waiter
@@ -91,7 +89,7 @@ func (p Permit) Release() {
 }
 
 // tryTakePermit counts one more if that is within the limits.
-func (l *Limiter) tryTakePermit(u Use) bool {
+func (l *Permits) tryTakePermit(u Use) bool {
 	limits := l.limits()
 	if !l.hasPortFor(u) || !incrementIfBelow(&l.conns, limits.MaxConns) {
 		return false
@@ -104,11 +102,11 @@ func (l *Limiter) tryTakePermit(u Use) bool {
 }
 
 // ofUse is the limit of one use; 0 is none.
-func (l *Limits) ofUse(u Use) int {
+func (l *PermitLimits) ofUse(u Use) int {
 	switch u {
-	case Request:
+	case ForRequest:
 		return l.MaxWaiting
-	case Poll:
+	case ForPoll:
 		return l.MaxHeld
 	}
 	return 0
@@ -131,27 +129,27 @@ func incrementIfBelow(n *atomic.Int64, limit int) bool {
 	}
 }
 
-// Waiter is a place in the queue. Ready is closed when the wait ends: a permit was granted, or the comet
+// PermitWaiter is a place in the queue. Ready is closed when the wait ends: a permit was granted, or the comet
 // is down.
-type Waiter struct {
+type PermitWaiter struct {
 	use    Use
 	number uint64
 	Since  time.Time
 	Ready  chan struct{}
 
-	// Guarded by Limiter.mu, and fixed once Ready is closed.
+	// Guarded by Permits.mu, and fixed once Ready is closed.
 	at      *list.Element // nil once the wait has ended
 	granted bool
 }
 
 // Enqueue appends a waiter to the queue. ok is false if the queue is full.
-func (l *Limiter) Enqueue(u Use) (w *Waiter, ok bool) {
+func (l *Permits) Enqueue(u Use) (w *PermitWaiter, ok bool) {
 	l.mu.Lock()
 	if l.waiters.Load() >= int64(l.limits().MaxQueue) {
 		l.mu.Unlock()
 		return nil, false
 	}
-	w = &Waiter{use: u, number: l.next, Since: time.Now(), Ready: make(chan struct{})}
+	w = &PermitWaiter{use: u, number: l.next, Since: time.Now(), Ready: make(chan struct{})}
 	l.next++
 	w.at = l.queues[u].PushBack(w)
 	l.queued[u].Add(1)
@@ -162,7 +160,7 @@ func (l *Limiter) Enqueue(u Use) (w *Waiter, ok bool) {
 }
 
 // Dequeue removes w from the queue. If w was already granted a permit, the caller now owns that permit.
-func (l *Limiter) Dequeue(w *Waiter) (p Permit, granted bool) {
+func (l *Permits) Dequeue(w *PermitWaiter) (p Permit, granted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if w.at != nil {
@@ -176,17 +174,17 @@ func (l *Limiter) Dequeue(w *Waiter) (p Permit, granted bool) {
 
 // GrantWaiters grants the free permits to waiters, oldest first, skipping queues whose use is at its own
 // limit.
-func (l *Limiter) GrantWaiters() {
+func (l *Permits) GrantWaiters() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		var first *Waiter
+		var first *PermitWaiter
 		for u := range l.queues {
 			head := l.queues[u].Front()
 			if head == nil {
 				continue
 			}
-			w := head.Value.(*Waiter)
+			w := head.Value.(*PermitWaiter)
 			if (first == nil || w.number < first.number) && l.hasRoomFor(w.use) {
 				first = w
 			}
@@ -204,13 +202,13 @@ func (l *Limiter) GrantWaiters() {
 }
 
 // hasRoomFor reports whether the limit of the use itself leaves room.
-func (l *Limiter) hasRoomFor(u Use) bool {
+func (l *Permits) hasRoomFor(u Use) bool {
 	limit := l.limits().ofUse(u)
 	return l.hasPortFor(u) && (limit <= 0 || l.inUse[u].Load() < int64(limit))
 }
 
 // endWait takes a waiter out of its queue. The caller holds mu.
-func (l *Limiter) endWait(w *Waiter) {
+func (l *Permits) endWait(w *PermitWaiter) {
 	l.queues[w.use].Remove(w.at)
 	w.at = nil
 	l.queued[w.use].Add(-1)
@@ -219,33 +217,59 @@ func (l *Limiter) endWait(w *Waiter) {
 }
 
 // CancelWaiters ends all waiting without a permit: the comet is down.
-func (l *Limiter) CancelWaiters() {
+func (l *Permits) CancelWaiters() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for u := range l.queues {
 		for head := l.queues[u].Front(); head != nil; head = l.queues[u].Front() {
-			l.endWait(head.Value.(*Waiter))
+			l.endWait(head.Value.(*PermitWaiter))
 		}
 	}
 }
 
 // HasHeadroom reports whether the queues are empty and the comet is a tenth below its limits, so that the next
 // request will not make it full again.
-func (l *Limiter) HasHeadroom() bool {
+func (l *Permits) HasHeadroom() bool {
 	limits := l.limits()
 	below := func(n *atomic.Int64, limit int) bool { return limit <= 0 || n.Load()*10 < int64(limit)*9 }
 	return l.waiters.Load() == 0 && l.isBelowPortShare(l.conns.Load(), reopenShare) && below(&l.conns, limits.MaxConns) &&
-		below(&l.inUse[Poll], limits.MaxHeld) && below(&l.inUse[Request], limits.MaxWaiting)
+		below(&l.inUse[ForPoll], limits.MaxHeld) && below(&l.inUse[ForRequest], limits.MaxWaiting)
 }
 
 // Conns returns the number of permits in use.
-func (l *Limiter) Conns() int64 { return l.conns.Load() }
+func (l *Permits) Conns() int64 { return l.conns.Load() }
 
 // InUse returns the number of permits in use for u.
-func (l *Limiter) InUse(u Use) int64 { return l.inUse[u].Load() }
+func (l *Permits) InUse(u Use) int64 { return l.inUse[u].Load() }
 
 // Queued returns the number of waiters for u.
-func (l *Limiter) Queued(u Use) int64 { return l.queued[u].Load() }
+func (l *Permits) Queued(u Use) int64 { return l.queued[u].Load() }
 
 // Waiters returns the number of waiters in all queues.
-func (l *Limiter) Waiters() int64 { return l.waiters.Load() }
+func (l *Permits) Waiters() int64 { return l.waiters.Load() }
+
+// Shares of the local ports for a comet, in percent.
+const (
+	// reopenShare is where a comet that was full has headroom again.
+	reopenShare = 85
+	// sessionShare is where new sessions stop. Some that were admitted are yet to send their polls.
+	sessionShare = 90
+	// heldShare is the most that polls and WebSockets get. The rest is for publishes and health checks.
+	heldShare = 95
+)
+
+// SetPorts sets how many connections to the comet the system has ports for. 0, as at first, is no limit.
+func (l *Permits) SetPorts(n int) { l.ports.Store(int64(n)) }
+
+// HasPortForSession reports whether another session leaves enough ports for the existing ones.
+func (l *Permits) HasPortForSession() bool { return l.isBelowPortShare(l.conns.Load(), sessionShare) }
+
+// hasPortFor reports whether u may take another port. Concurrent callers may exceed the share by one each.
+func (l *Permits) hasPortFor(u Use) bool {
+	return u == ForRequest || l.isBelowPortShare(l.inUse[ForPoll].Load()+l.inUse[ForTunnel].Load(), heldShare)
+}
+
+func (l *Permits) isBelowPortShare(n, percent int64) bool {
+	ports := l.ports.Load()
+	return ports == 0 || n*100 < ports*percent
+}

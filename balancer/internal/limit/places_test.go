@@ -1,4 +1,4 @@
-package concurrency
+package limit
 
 import (
 	"fmt"
@@ -43,7 +43,7 @@ func await(p *Place) *Place {
 }
 
 // storm has n clients with their own addresses begin at once, and returns when each was done, in order.
-func storm(l *Limiter, n int, client func(*Place)) (done []time.Duration) {
+func storm(l *Places, n int, client func(*Place)) (done []time.Duration) {
 	began := time.Now()
 	done = make([]time.Duration, n)
 	var all sync.WaitGroup
@@ -61,12 +61,12 @@ func storm(l *Limiter, n int, client func(*Place)) (done []time.Duration) {
 }
 
 // run checks at the end of a test that the limiter has forgotten everybody.
-func run(t *testing.T, test func(*testing.T, *Limiter)) {
+func run(t *testing.T, test func(*testing.T, *Places)) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
-		l := new(Limiter)
+		l := new(Places)
 		test(t, l)
-		time.Sleep(2 * deadline)
+		time.Sleep(2 * placeDeadline)
 		if s := l.Status(); s.Held+s.Waiting+len(l.clients)+l.turns.Len() > 0 || l.extra != 0 || l.timer != nil {
 			t.Errorf("at the end: %+v, %d clients", s, len(l.clients))
 		}
@@ -82,14 +82,14 @@ func TestServersGetWhatTheyCanTake(t *testing.T) {
 	}{
 		"quick":             {2, 1000, time.Millisecond, 510 * time.Millisecond, 60 * time.Millisecond},
 		"a pool of workers": {10, 3000, 100 * time.Millisecond, 31 * time.Second, 6 * time.Second},
-		"a small pool":      {2, 200, 500 * time.Millisecond, 51 * time.Second, deadline},
+		"a small pool":      {2, 200, 500 * time.Millisecond, 51 * time.Second, placeDeadline},
 		"a slow pool":       {50, 1000, time.Second, 22 * time.Second, 7 * time.Second},
 		"slow but parallel": {5000, 3000, 200 * time.Millisecond, 2200 * time.Millisecond, 200 * time.Millisecond},
 		"slower, parallel":  {5000, 300, time.Second, 4 * time.Second, time.Second},
 		"slowest, parallel": {5000, 3000, 4 * time.Second, 24 * time.Second, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, l *Limiter) {
+			run(t, func(t *testing.T, l *Places) {
 				s := newServer(c.workers, c.each)
 				if took := slices.Max(storm(l, c.clients, s.serve)); took > c.within || s.slowest > c.slowest {
 					t.Errorf("all were in after %v and a reply took %v, want at most %v and %v", took, s.slowest, c.within, c.slowest)
@@ -104,7 +104,7 @@ func TestSlowDenialsKeepNobodyOut(t *testing.T) {
 	t.Parallel()
 	for _, addresses := range []uint64{1, 100} {
 		t.Run(fmt.Sprint(addresses), func(t *testing.T) {
-			run(t, func(t *testing.T, l *Limiter) {
+			run(t, func(t *testing.T, l *Places) {
 				var all sync.WaitGroup
 				for i := range uint64(100) {
 					all.Go(func() {
@@ -128,7 +128,7 @@ func TestSlowDenialsKeepNobodyOut(t *testing.T) {
 }
 
 func TestLatenciesThatVaryAreNoOverload(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		s := newServer(5000, 0)
 		random := rand.New(rand.NewPCG(1, 2))
 		s.each = func() time.Duration {
@@ -146,7 +146,7 @@ func TestLatenciesThatVaryAreNoOverload(t *testing.T) {
 }
 
 func TestOneClientCannotHoldAllPlaces(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		var hanging []*Place
 		for range 1000 {
 			hanging = append(hanging, l.Reserve(1), l.Enter(1))
@@ -161,7 +161,7 @@ func TestOneClientCannotHoldAllPlaces(t *testing.T) {
 }
 
 func TestManyBehindOneAddress(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		s := newServer(50, 100*time.Millisecond)
 		began := time.Now()
 		var all sync.WaitGroup
@@ -176,7 +176,7 @@ func TestManyBehindOneAddress(t *testing.T) {
 }
 
 func TestDismissEndsOnlyTheWaiting(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		var places []*Place
 		for i := range uint64(2 * basePlaces) {
 			places = append(places, l.Reserve(i/2))
@@ -193,7 +193,7 @@ func TestDismissEndsOnlyTheWaiting(t *testing.T) {
 
 // Whatever callers do, nobody waits beside a place that it may take.
 func TestRandomUse(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		random := rand.New(rand.NewPCG(3, 4))
 		places := make([]*Place, 60)
 		for range 20_000 {
@@ -217,7 +217,7 @@ func TestRandomUse(t *testing.T) {
 }
 
 // hang reserves n places that get no reply, until the returned function is called.
-func hang(l *Limiter, n int) (end func()) {
+func hang(l *Places, n int) (end func()) {
 	var places []*Place
 	for i := range n {
 		places = append(places, l.Reserve(uint64(i)))
@@ -229,7 +229,7 @@ func hang(l *Limiter, n int) (end func()) {
 	}
 }
 
-func expectHeld(t *testing.T, l *Limiter, when string, want int) {
+func expectHeld(t *testing.T, l *Places, when string, want int) {
 	t.Helper()
 	if got := l.Status().Held; got != want {
 		t.Errorf("%s, %d places are held, want %d", when, got, want)
@@ -237,7 +237,7 @@ func expectHeld(t *testing.T, l *Limiter, when string, want int) {
 }
 
 func TestSilentServerGetsABoundedNumberUntilTheDeadline(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		defer hang(l, 200)()
 		time.Sleep(silenceTime)
 		expectHeld(t, l, "at first", basePlaces)
@@ -249,7 +249,7 @@ func TestSilentServerGetsABoundedNumberUntilTheDeadline(t *testing.T) {
 }
 
 func TestOnlyAnAcceptedRequestFreesOlderPlaces(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		defer hang(l, 10)()
 		time.Sleep(time.Second)
 		l.Reserve(100).End(Replied)
@@ -266,7 +266,7 @@ func TestOnlyAnAcceptedRequestFreesOlderPlaces(t *testing.T) {
 }
 
 func TestNewestWaiterGoesFirstUnlessItsAddressHoldsAPlace(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		defer hang(l, basePlaces-1)()
 		previous := l.Reserve(100)
 		older := l.Reserve(101)
@@ -285,7 +285,7 @@ func TestNewestWaiterGoesFirstUnlessItsAddressHoldsAPlace(t *testing.T) {
 }
 
 func TestSilenceAfterLateRepliesInOrderIsABacklog(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		storm(l, basePlaces, newServer(1, 500*time.Millisecond).serve)
 		time.Sleep(20 * time.Second)
 		defer hang(l, 1000)()
@@ -297,7 +297,7 @@ func TestSilenceAfterLateRepliesInOrderIsABacklog(t *testing.T) {
 }
 
 func TestLateReplyThatOvertakesShowsNoBacklog(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		storm(l, basePlaces, newServer(1, 500*time.Millisecond).serve)
 		defer hang(l, 1)()
 		time.Sleep(2 * time.Second)
@@ -309,9 +309,9 @@ func TestLateReplyThatOvertakesShowsNoBacklog(t *testing.T) {
 }
 
 func TestEstimateFollowsThePaceOfAPool(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		time.AfterFunc(20*time.Second, func() {
-			if got := SlowerPace(l, new(Limiter)); got < 16 || got > 25 {
+			if got := SlowerPace(l, new(Places)); got < 16 || got > 25 {
 				t.Errorf("the estimate is %.1f a second, want about 20", got)
 			}
 		})
@@ -321,7 +321,7 @@ func TestEstimateFollowsThePaceOfAPool(t *testing.T) {
 
 // More places would only take memory, and delay the next steps of the clients that are in.
 func TestQuickServerThatIsBusyKeepsASmallWindow(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		s := newServer(1, time.Millisecond)
 		storm(l, 1, s.serve)
 		time.Sleep(time.Minute)
@@ -333,7 +333,7 @@ func TestQuickServerThatIsBusyKeepsASmallWindow(t *testing.T) {
 }
 
 func TestWindowFollowsLoginsThatSlowDownGradually(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		var all sync.WaitGroup
 		waits := make([]time.Duration, 2000)
 		for i := range waits {
@@ -354,7 +354,7 @@ func TestWindowFollowsLoginsThatSlowDownGradually(t *testing.T) {
 }
 
 func TestAddressesThatHoldPlacesTakeTurns(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		defer hang(l, basePlaces-1)()
 		previous := l.Reserve(100)
 		older := []*Place{l.Reserve(0), l.Reserve(1)}
@@ -371,7 +371,7 @@ func TestAddressesThatHoldPlacesTakeTurns(t *testing.T) {
 }
 
 func TestAddressWithItsShareBlocksNobodyBehindIt(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		for range basePlaces {
 			l.Reserve(1)
 		}
@@ -385,7 +385,7 @@ func TestAddressWithItsShareBlocksNobodyBehindIt(t *testing.T) {
 }
 
 func TestClientsThatGiveUpAddNoPlaces(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		giveUp := hang(l, basePlaces)
 		time.Sleep(time.Second)
 		giveUp()
@@ -470,5 +470,14 @@ func TestLoginTimeRisesAtOnceAfterASilence(t *testing.T) {
 	w.noteAccepted(sent, sent)
 	if w.loginTime != want {
 		t.Errorf("the login time is %v, want %v", w.loginTime, want)
+	}
+}
+
+func TestQuickLimiterDoesNotHideASlowOne(t *testing.T) {
+	t.Parallel()
+	slow := &Places{pace: pace{secondsEach: 0.5}}
+	quick := &Places{pace: pace{secondsEach: 0.001}}
+	if a, b := SlowerPace(slow, quick), SlowerPace(quick, slow); a != 2 || b != 2 {
+		t.Errorf("got %v and %v requests a second, want 2", a, b)
 	}
 }

@@ -1,4 +1,4 @@
-package concurrency
+package limit
 
 import (
 	"testing"
@@ -15,7 +15,7 @@ func TestInsistingGetsASecondOfWorkIn(t *testing.T) {
 		"a server that is gone": {latency: 15 * time.Millisecond, silence: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, l *Limiter) {
+			run(t, func(t *testing.T, l *Places) {
 				newServer(1, c.latency).serve(l.Reserve(0))
 				var crowd []*Place
 				for address := range uint64(1000) {
@@ -39,7 +39,7 @@ func TestInsistingGetsASecondOfWorkIn(t *testing.T) {
 }
 
 func TestHangingLoginsThatHaveInsistedKeepNobodyOut(t *testing.T) {
-	run(t, func(t *testing.T, l *Limiter) {
+	run(t, func(t *testing.T, l *Places) {
 		newServer(1, 5*time.Millisecond).serve(l.Reserve(0))
 		for range 1000 {
 			l.Reserve(1).Insist()

@@ -1,13 +1,13 @@
-package ratelimit
+package limit
 
 import (
 	"testing"
 	"time"
 )
 
-func TestLimiter(t *testing.T) {
+func TestRate(t *testing.T) {
 	const interval = 10 * time.Millisecond
-	var l Limiter
+	var l Rate
 	at := func(now time.Duration, burst, patience, want time.Duration, wantOK bool) {
 		t.Helper()
 		got, ok := l.Take(int64(now), interval, burst, patience)
@@ -26,13 +26,13 @@ func TestLimiter(t *testing.T) {
 	at(time.Second+interval, 0, 2*interval, 2*interval, true)
 	at(time.Second+interval, 0, 2*interval, 3*interval, false)
 	// With a burst: what was saved up is admitted at once, and no more.
-	l = Limiter{}
+	l = Rate{}
 	for range 4 {
 		at(time.Minute, 3*interval, 0, 0, true)
 	}
 	at(time.Minute, 3*interval, 0, interval, false)
 	// None is told to come back later than after maxRetry.
-	l = Limiter{}
+	l = Rate{}
 	for range 10_000 {
 		if after, ok := l.Take(0, interval, 0, 0); !ok && after > maxRetry {
 			t.Fatalf("to come back after %v", after)
@@ -41,8 +41,8 @@ func TestLimiter(t *testing.T) {
 }
 
 // However many keys there are, a bounded number is remembered: those used last.
-func TestKeyedIsBounded(t *testing.T) {
-	k := NewKeyed[int](100)
+func TestKeyedRateIsBounded(t *testing.T) {
+	k := NewKeyedRate[int](100)
 	take := func(key int) bool {
 		_, ok := k.Take(key, 0, time.Second, 0, 0)
 		return ok

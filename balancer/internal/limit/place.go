@@ -1,4 +1,4 @@
-package concurrency
+package limit
 
 import (
 	"container/list"
@@ -30,12 +30,12 @@ const (
 // Place is one request's part of the limit. A nil *Place has ended.
 type Place struct {
 	// Fixed after construction.
-	limiter *Limiter
+	limiter *Places
 	client  *client
 
 	// Guarded by limiter.mu.
 	state state
-	at    *list.Element // in its client's queue or in Limiter.held
+	at    *list.Element // in its client's queue or in Places.held
 	wake  func()
 	began time.Time
 	// inProgress counts the places that were held when it began, including its own.
@@ -60,7 +60,7 @@ func (p *Place) currentState() state {
 }
 
 // IsAt reports whether the place is one of l's.
-func (p *Place) IsAt(l *Limiter) bool { return p != nil && p.limiter == l }
+func (p *Place) IsAt(l *Places) bool { return p != nil && p.limiter == l }
 
 // Notify has wake called once, when the place has left the queue. It replaces an earlier function, and wake must not block.
 func (p *Place) Notify(wake func()) {
