@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer/internal/drainorders"
-	"github.com/halleycomet/halley/balancer/internal/sticktable"
+	"github.com/halleycomet/halley/balancer/internal/sessions"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -124,10 +124,10 @@ func (b *Balancer) logUnsavedState(path string, err error) {
 	b.log.Warn("cannot write the state file; a restart may undo drains and undrains", zap.String("file", path), zap.Error(err))
 }
 
-func writeStateFile(path string, sessions []sticktable.Session, orders drainorders.Copy) error {
+func writeStateFile(path string, known []sessions.Entry, orders drainorders.Copy) error {
 	var text bytes.Buffer
 	out := json.NewEncoder(&text)
-	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, sessions, orders)); err != nil {
+	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, known, orders)); err != nil {
 		return err
 	}
 	return filewatch.Replace(path, text.Bytes())

@@ -1,8 +1,4 @@
-// Package whereabouts remembers on which comets moved sessions are. It is only a cache: the comets can be asked again.
-//
-// The table has two generations. Each use renews an entry, and the older generation is dropped when the newer one is full
-// or has become old. The package has no goroutines, and its one lock is a leaf.
-package whereabouts
+package sessions
 
 import (
 	"sync"
@@ -20,36 +16,39 @@ const (
 )
 
 type (
-	key   [sticky.ClientIDLen]byte
-	value [sticky.TagLen]byte
+	movedID  [sticky.ClientIDLen]byte
+	movedTag [sticky.TagLen]byte
 )
 
-// Table maps clientIds to the tags of comets. The zero value is empty.
-type Table struct {
+// Moved maps the clientIds of moved sessions to the tags of their comets. It is only a cache: the comets can be asked again.
+//
+// It has two generations. Each use renews an entry, and the older generation is dropped when the newer one is full or has become old.
+// The zero value is empty.
+type Moved struct {
 	isUsed atomic.Bool // spares the lock while no session has moved
 
 	mu sync.Mutex
 	// Guarded by mu.
-	newer, older map[key]value
+	newer, older map[movedID]movedTag
 	began        time.Time // of the newer generation
 }
 
 // Remember records the comet of a session. It ignores a clientId or a tag that no comet can have made.
-func (t *Table) Remember(clientID string, comet sticky.Tag) {
+func (t *Moved) Remember(clientID string, comet sticky.Tag) {
 	if len(clientID) != sticky.ClientIDLen || !comet.Valid() {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.addLocked(key([]byte(clientID)), value([]byte(comet)))
+	t.addLocked(movedID([]byte(clientID)), movedTag([]byte(comet)))
 }
 
-func (t *Table) addLocked(k key, v value) {
+func (t *Moved) addLocked(k movedID, v movedTag) {
 	if len(t.newer) >= maxGeneration {
 		t.beginGenerationLocked(time.Now())
 	}
 	if t.newer == nil {
-		t.newer = map[key]value{}
+		t.newer = map[movedID]movedTag{}
 	}
 	t.newer[k] = v
 	delete(t.older, k)
@@ -57,11 +56,11 @@ func (t *Table) addLocked(k key, v value) {
 }
 
 // Find returns the tag of a session's comet, if the session is known to have moved.
-func (t *Table) Find(clientID string) (comet [sticky.TagLen]byte, ok bool) {
+func (t *Moved) Find(clientID string) (comet [sticky.TagLen]byte, ok bool) {
 	if !t.isUsed.Load() || len(clientID) != sticky.ClientIDLen {
 		return comet, false
 	}
-	k := key([]byte(clientID))
+	k := movedID([]byte(clientID))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if v, ok := t.newer[k]; ok {
@@ -75,7 +74,7 @@ func (t *Table) Find(clientID string) (comet [sticky.TagLen]byte, ok bool) {
 }
 
 // Sweep forgets the sessions that have not been asked for in a while. Call it now and then.
-func (t *Table) Sweep(now time.Time) {
+func (t *Moved) Sweep(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.began) >= generationTime {
@@ -84,7 +83,7 @@ func (t *Table) Sweep(now time.Time) {
 	}
 }
 
-func (t *Table) beginGenerationLocked(now time.Time) {
+func (t *Moved) beginGenerationLocked(now time.Time) {
 	t.older = t.newer
 	t.newer = nil
 	t.began = now

@@ -1,29 +1,25 @@
-// Package sticktable maps sessions to comets when the clientId does not identify the comet, as with
-// servers other than Halley. Entries are learnt from answers to handshakes. The table is bounded, and
-// counts expiries and evictions.
-//
-// The package has no goroutines. One mutex guards each table, and no callback runs under it.
-package sticktable
+package sessions
 
 import (
 	"sync"
 	"time"
 
-	"github.com/halleycomet/halley/internal/web/sticky"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // maxID is the longest clientId that is learnt, in bytes: CometD's have 27, Faye's
 // 31. With it the table is bounded in bytes as it is in entries.
 const maxID = 64
 
-// Table maps untagged clientIds to comets, as learnt from answers to handshakes. No client can change or
-// evict an entry (see Claim). When the table is full, the least recently used entry is evicted.
+// Learnt maps untagged clientIds to comets, as learnt from answers to handshakes. No client can change or
+// evict an entry (see Claim). When the table is full, the least recently used entry is evicted. Expiries and evictions are counted.
 //
 // Except in Follow and Sessions, its mutex is held only for a map lookup: with two processors doing nothing else, a lookup takes no
 // longer than with one (BenchmarkLearnt).
-type Table struct {
+type Learnt struct {
 	// Fixed after construction.
 	bounds func() (sessions int, life time.Duration)
 
@@ -31,30 +27,30 @@ type Table struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	table    *simplelru.LRU[string, *entry] // nil before the first entry
-	capacity int                            // capacity of table
-	follower chan Session                   // gets new entries; usually nil
+	table    *simplelru.LRU[string, *learntComet] // nil before the first entry
+	capacity int                                  // capacity of table
+	follower chan Entry                           // gets new entries; usually nil
 }
 
-// entry is the comet of a session, by the tag of its name: the comet may come and
+// learntComet is the comet of a session, by the tag of its name: the comet may come and
 // go meanwhile.
-type entry struct {
+type learntComet struct {
 	tag   sticky.Tag
 	until time.Time
 }
 
-// New returns an empty table. bounds returns the capacity (0 disables the table) and the lifetime of an
+// NewLearnt returns an empty table. bounds returns the capacity (0 disables the table) and the lifetime of an
 // unused entry; both may change at any time. events is a counter labelled by event.
-func New(bounds func() (sessions int, life time.Duration), events *prometheus.CounterVec) *Table {
+func NewLearnt(bounds func() (sessions int, life time.Duration), events *prometheus.CounterVec) *Learnt {
 	of := func(event string) prometheus.Counter { return events.WithLabelValues(event) }
-	return &Table{
+	return &Learnt{
 		bounds: bounds, hits: of("hit"), misses: of("miss"), learns: of("learnt"),
 		evictions: of("evicted"), expiries: of("expired"), unreadable: of("unreadable"),
 	}
 }
 
 // Find returns the name tag of the session's comet.
-func (t *Table) Find(clientID string) (tag sticky.Tag, ok bool) {
+func (t *Learnt) Find(clientID string) (tag sticky.Tag, ok bool) {
 	_, life := t.bounds()
 	now := time.Now()
 	t.mu.Lock()
@@ -79,14 +75,14 @@ func (t *Table) Find(clientID string) (tag sticky.Tag, ok bool) {
 }
 
 // Learn enters a session that a comet has begun, by the tag of the comet's name.
-func (t *Table) Learn(clientID string, comet sticky.Tag) { t.insert(clientID, comet, true) }
+func (t *Learnt) Learn(clientID string, comet sticky.Tag) { t.insert(clientID, comet, true) }
 
 // Claim enters a session on the client's word, for comets whose replies cannot be read. It does nothing if the session
 // is known or the table is full.
-func (t *Table) Claim(clientID string, comet sticky.Tag) { t.insert(clientID, comet, false) }
+func (t *Learnt) Claim(clientID string, comet sticky.Tag) { t.insert(clientID, comet, false) }
 
 // Renew keeps a session from expiring, if it is known to be on this comet.
-func (t *Table) Renew(clientID string, comet sticky.Tag) {
+func (t *Learnt) Renew(clientID string, comet sticky.Tag) {
 	_, life := t.bounds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +95,7 @@ func (t *Table) Renew(clientID string, comet sticky.Tag) {
 }
 
 // Forget removes a session, if it is known to be on this comet.
-func (t *Table) Forget(clientID string, comet sticky.Tag) {
+func (t *Learnt) Forget(clientID string, comet sticky.Tag) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.table == nil {
@@ -110,7 +106,7 @@ func (t *Table) Forget(clientID string, comet sticky.Tag) {
 	}
 }
 
-func (t *Table) insert(clientID string, comet sticky.Tag, certain bool) {
+func (t *Learnt) insert(clientID string, comet sticky.Tag, certain bool) {
 	sessions, life := t.bounds()
 	switch {
 	case sessions == 0:
@@ -124,7 +120,7 @@ func (t *Table) insert(clientID string, comet sticky.Tag, certain bool) {
 	defer t.mu.Unlock()
 	if t.table == nil {
 		// The error is for a size that is not above zero.
-		t.table, _ = simplelru.NewLRU[string, *entry](sessions, nil)
+		t.table, _ = simplelru.NewLRU[string, *learntComet](sessions, nil)
 		t.capacity = sessions
 	}
 	if t.capacity != sessions {
@@ -142,18 +138,18 @@ func (t *Table) insert(clientID string, comet sticky.Tag, certain bool) {
 	if !certain && (t.table.Contains(clientID) || t.table.Len() >= sessions) {
 		return
 	}
-	if t.table.Add(clientID, &entry{comet, now.Add(life)}) {
+	if t.table.Add(clientID, &learntComet{comet, now.Add(life)}) {
 		t.evictions.Inc()
 	}
 	t.learns.Inc()
 	select {
-	case t.follower <- Session{clientID, comet}:
+	case t.follower <- Entry{clientID, comet}:
 	default:
 	}
 }
 
-// Session is an entry on its way to another table.
-type Session struct {
+// Entry is an entry on its way to another table.
+type Entry struct {
 	ClientID string     `json:"id"`
 	Comet    sticky.Tag `json:"comet"`
 }
@@ -162,29 +158,29 @@ type Session struct {
 const maxBehind = 1 << 16
 
 // Sessions returns the sessions that have not expired, least recently used first.
-func (t *Table) Sessions() []Session {
+func (t *Learnt) Sessions() []Entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sessionsLocked()
 }
 
-func (t *Table) sessionsLocked() []Session {
+func (t *Learnt) sessionsLocked() []Entry {
 	if t.table == nil {
 		return nil
 	}
 	ids, now := t.table.Keys(), time.Now()
-	known := make([]Session, 0, len(ids))
+	known := make([]Entry, 0, len(ids))
 	for i, e := range t.table.Values() {
 		if !now.After(e.until) {
-			known = append(known, Session{ids[i], e.tag})
+			known = append(known, Entry{ids[i], e.tag})
 		}
 	}
 	return known
 }
 
-// Follow returns [Table.Sessions], and a channel with those that are entered until stop or Follow is called.
-func (t *Table) Follow() (known []Session, added <-chan Session, stop func()) {
-	follower := make(chan Session, maxBehind)
+// Follow returns [Learnt.Sessions], and a channel with those that are entered until stop or Follow is called.
+func (t *Learnt) Follow() (known []Entry, added <-chan Entry, stop func()) {
+	follower := make(chan Entry, maxBehind)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.follower = follower
@@ -198,10 +194,10 @@ func (t *Table) Follow() (known []Session, added <-chan Session, stop func()) {
 }
 
 // CountUnreadable counts an answer, or a clientId in one, from which nothing can be learnt.
-func (t *Table) CountUnreadable() { t.unreadable.Inc() }
+func (t *Learnt) CountUnreadable() { t.unreadable.Inc() }
 
 // Len is how many sessions are known, those included that have expired unnoticed.
-func (t *Table) Len() int {
+func (t *Learnt) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.table == nil {
@@ -211,7 +207,7 @@ func (t *Table) Len() int {
 }
 
 // Gauge is the metric of how many sessions are known.
-func (t *Table) Gauge() prometheus.Collector {
+func (t *Learnt) Gauge() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "halley", Subsystem: "balancer", Name: "learnt_sessions",
 		Help: "Sessions of other Bayeux servers that are remembered for routing (learn-sessions).",

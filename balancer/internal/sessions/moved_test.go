@@ -1,4 +1,4 @@
-package whereabouts
+package sessions
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ func clientID(n int) string { return fmt.Sprintf("AAAAAAAA%022d", n) }
 
 func TestOnlySessionsInUseAreKept(t *testing.T) {
 	t.Parallel()
-	var table Table
+	var table Moved
 	used, unused := clientID(1), clientID(2)
 	table.Remember(used, comet)
 	table.Remember(unused, comet)
@@ -27,9 +27,9 @@ func TestOnlySessionsInUseAreKept(t *testing.T) {
 	}
 }
 
-func TestTableIsBounded(t *testing.T) {
+func TestMovedIsBounded(t *testing.T) {
 	t.Parallel()
-	var table Table
+	var table Moved
 	for n := range 2*maxGeneration + 1 {
 		table.Remember(clientID(n), comet)
 	}

@@ -1,6 +1,4 @@
-// Package lostsession has two tables of a fixed size: [Backoff] for clients that keep losing their sessions, and [Ended]
-// for sessions that the balancer has ended. It has no goroutines, and its one lock is a leaf.
-package lostsession
+package sessions
 
 import (
 	"hash/maphash"

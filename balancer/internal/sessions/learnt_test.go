@@ -1,4 +1,4 @@
-package sticktable
+package sessions
 
 import (
 	"fmt"
@@ -8,16 +8,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/halleycomet/halley/internal/web/sticky"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // tableOf is a table with room for so many sessions.
-func tableOf(sessions int) *Table {
+func tableOf(sessions int) *Learnt {
 	events := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
-	return New(func() (int, time.Duration) { return sessions, 5 * time.Minute }, events)
+	return NewLearnt(func() (int, time.Duration) { return sessions, 5 * time.Minute }, events)
 }
 
 func counted(t *testing.T, c prometheus.Counter) float64 {
@@ -34,7 +35,7 @@ func TestLearntTable(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		events := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
 		room := 3
-		l := New(func() (int, time.Duration) { return room, 5 * time.Minute }, events)
+		l := NewLearnt(func() (int, time.Duration) { return room, 5 * time.Minute }, events)
 		const none, a, b = sticky.Tag(""), sticky.Tag("aaaaaaaa"), sticky.Tag("bbbbbbbb")
 		has := func(id string, want sticky.Tag) {
 			t.Helper()

@@ -1,4 +1,4 @@
-package lostsession
+package sessions
 
 import (
 	"hash/maphash"
