@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -17,8 +17,8 @@ func TestDrainsOfAbsentServersAreListedAndUndrained(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=go-1", v.comet("z", answerOK).url()}
 		b, _ := v.run(cfg, nil)
-		fromAnotherBalancer := drainorders.Copy{Clock: 1, Comets: map[string]drainorders.Order{
-			"go-1": {Kind: drainorders.Move, At: 1}, "go-2": {Kind: drainorders.Undrain, At: 1}, retired: {Kind: drainorders.Keep, At: 1},
+		fromAnotherBalancer := fleet.DrainOrders{Clock: 1, Comets: map[string]fleet.DrainOrder{
+			"go-1": {Kind: fleet.MoveClients, At: 1}, "go-2": {Kind: fleet.NoDrain, At: 1}, retired: {Kind: fleet.KeepClients, At: 1},
 		}}
 		if err := b.fleet.MergeOrders(fromAnotherBalancer); err != nil {
 			t.Fatal(err)
@@ -52,8 +52,8 @@ func TestDrainOfAPredecessorDoesNotAllowDrainingTheLastServer(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=new"}
 		b, _ := v.run(cfg, nil)
-		orders := map[string]drainorders.Order{b.Comets()[0].Name: {Kind: drainorders.Move, At: 1, Label: "retired"}}
-		if err := b.fleet.MergeOrders(drainorders.Copy{Clock: 1, Comets: orders}); err != nil {
+		orders := map[string]fleet.DrainOrder{b.Comets()[0].Name: {Kind: fleet.MoveClients, At: 1, Label: "retired"}}
+		if err := b.fleet.MergeOrders(fleet.DrainOrders{Clock: 1, Comets: orders}); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.Drain("new", false); !errors.Is(err, ErrLastComet) {

@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/sessions"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/sleep"
@@ -40,8 +40,8 @@ type stateHeader struct {
 type stateFile struct {
 	mu sync.Mutex // held during a write, so that older orders never replace newer ones
 	// Guarded by mu.
-	path      string                       // empty unless KeepDrains is running
-	saved     map[string]drainorders.Order // nil if the file's contents are unknown
+	path      string                      // empty unless KeepDrains is running
+	saved     map[string]fleet.DrainOrder // nil if the file's contents are unknown
 	isFailing bool
 }
 
@@ -124,7 +124,7 @@ func (b *Balancer) logUnsavedState(path string, err error) {
 	b.log.Warn("cannot write the state file; a restart may undo drains and undrains", zap.String("file", path), zap.Error(err))
 }
 
-func writeStateFile(path string, known []sessions.Entry, orders drainorders.Copy) error {
+func writeStateFile(path string, known []sessions.Entry, orders fleet.DrainOrders) error {
 	var text bytes.Buffer
 	out := json.NewEncoder(&text)
 	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, known, orders)); err != nil {

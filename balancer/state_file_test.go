@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -43,14 +43,14 @@ func observeWarnings(b *Balancer) *observer.ObservedLogs {
 }
 
 // orderAtPeer has a balancer receive another balancer's order about the server "a".
-func orderAtPeer(t *testing.T, b *Balancer, kind drainorders.Kind, at drainorders.Stamp) {
+func orderAtPeer(t *testing.T, b *Balancer, kind fleet.DrainMode, at fleet.Stamp) {
 	t.Helper()
-	if err := b.fleet.MergeOrders(drainorders.Copy{Clock: at, Comets: map[string]drainorders.Order{"a": {Kind: kind, At: at}}}); err != nil {
+	if err := b.fleet.MergeOrders(fleet.DrainOrders{Clock: at, Comets: map[string]fleet.DrainOrder{"a": {Kind: kind, At: at}}}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func mustHaveOrder(t *testing.T, when string, b *Balancer, want drainorders.Kind) {
+func mustHaveOrder(t *testing.T, when string, b *Balancer, want fleet.DrainMode) {
 	t.Helper()
 	if got, exists := b.fleet.Orders().Comets["a"]; !exists || got.Kind != want {
 		t.Errorf("%s: got the order %+v, want one of the kind %d", when, got, want)
@@ -66,11 +66,11 @@ func TestDrainIsSavedBeforeItIsConfirmed(t *testing.T) {
 		if err := b.DrainKeepingClients("a", false); err != nil {
 			t.Fatal(err)
 		}
-		mustHaveOrder(t, "after a drain and a crash", restartedFrom(t, path), drainorders.Keep)
+		mustHaveOrder(t, "after a drain and a crash", restartedFrom(t, path), fleet.KeepClients)
 		if err := b.Undrain("a"); err != nil {
 			t.Fatal(err)
 		}
-		mustHaveOrder(t, "after an undrain and a crash", restartedFrom(t, path), drainorders.Undrain)
+		mustHaveOrder(t, "after an undrain and a crash", restartedFrom(t, path), fleet.NoDrain)
 	})
 }
 
@@ -83,11 +83,11 @@ func TestOrderThatCannotBeSavedAppliesButFails(t *testing.T) {
 		if err := b.Drain("a", false); !errors.Is(err, ErrNotSaved) {
 			t.Errorf("drain: got the error %v, want %v", err, ErrNotSaved)
 		}
-		mustHaveOrder(t, "after the drain", b.Balancer, drainorders.Move)
+		mustHaveOrder(t, "after the drain", b.Balancer, fleet.MoveClients)
 		if err := b.Undrain("a"); !errors.Is(err, ErrNotSaved) {
 			t.Errorf("undrain: got the error %v, want %v", err, ErrNotSaved)
 		}
-		mustHaveOrder(t, "after the undrain", b.Balancer, drainorders.Undrain)
+		mustHaveOrder(t, "after the undrain", b.Balancer, fleet.NoDrain)
 		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), b.Drain("a", false)); err != nil {
 			t.Errorf("after the repair: got the error %v, want none", err)
 		}
@@ -99,13 +99,13 @@ func TestSavedOrderYieldsOnlyToALaterOne(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		path, b := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t)
 		keepDrains(t, b, path)
-		orderAtPeer(t, b, drainorders.Move, 2)
+		orderAtPeer(t, b, fleet.MoveClients, 2)
 		time.Sleep(2 * saveInterval)
 		next := restartedFrom(t, path)
-		orderAtPeer(t, next, drainorders.Undrain, 1)
-		mustHaveOrder(t, "after an earlier undrain", next, drainorders.Move)
-		orderAtPeer(t, next, drainorders.Undrain, 3)
-		mustHaveOrder(t, "after a later undrain", next, drainorders.Undrain)
+		orderAtPeer(t, next, fleet.NoDrain, 1)
+		mustHaveOrder(t, "after an earlier undrain", next, fleet.MoveClients)
+		orderAtPeer(t, next, fleet.NoDrain, 3)
+		mustHaveOrder(t, "after a later undrain", next, fleet.NoDrain)
 	})
 }
 
@@ -134,14 +134,14 @@ func TestStateFileIsWrittenAgainWhenThePredecessorHasEnded(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
 		path, next := filepath.Join(t.TempDir(), "state"), newIdleBalancer(t)
-		orderAtPeer(t, next, drainorders.Move, 1)
+		orderAtPeer(t, next, fleet.MoveClients, 1)
 		keepDrains(t, next, path)
 		newIdleBalancer(t).SaveState(path)
 		if err := next.ReadState(strings.NewReader(""), func() {}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * saveInterval)
-		mustHaveOrder(t, "after a crash", restartedFrom(t, path), drainorders.Move)
+		mustHaveOrder(t, "after a crash", restartedFrom(t, path), fleet.MoveClients)
 	})
 }
 
@@ -150,7 +150,7 @@ func TestFailedWriteOfTheStateIsLoggedOnceAndRepeated(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		path, b := filepath.Join(t.TempDir(), "missing", "state"), newIdleBalancer(t)
 		logs := observeWarnings(b)
-		orderAtPeer(t, b, drainorders.Move, 1)
+		orderAtPeer(t, b, fleet.MoveClients, 1)
 		keepDrains(t, b, path)
 		time.Sleep(5 * saveInterval)
 		if got := texts(logs); strings.Count(got, "cannot write the state file") != 1 {
@@ -160,7 +160,7 @@ func TestFailedWriteOfTheStateIsLoggedOnceAndRepeated(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * saveInterval)
-		mustHaveOrder(t, "after the repair", restartedFrom(t, path), drainorders.Move)
+		mustHaveOrder(t, "after the repair", restartedFrom(t, path), fleet.MoveClients)
 	})
 }
 
@@ -191,12 +191,12 @@ func TestUnreadableStateFileIsReported(t *testing.T) {
 func TestStateFileOfVersion1Opens(t *testing.T) {
 	t.Parallel()
 	b := restartedFrom(t, "testdata/state-1.jsonl")
-	got := map[string]drainorders.Kind{}
+	got := map[string]fleet.DrainMode{}
 	for name, order := range b.fleet.Orders().Comets {
 		got[name] = order.Kind
 	}
-	want := map[string]drainorders.Kind{
-		"http://127.0.0.1:18081": drainorders.Move, "http://127.0.0.1:18082": drainorders.Keep, "http://127.0.0.1:18083": drainorders.Undrain,
+	want := map[string]fleet.DrainMode{
+		"http://127.0.0.1:18081": fleet.MoveClients, "http://127.0.0.1:18082": fleet.KeepClients, "http://127.0.0.1:18083": fleet.NoDrain,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got the orders %v, want %v", got, want)

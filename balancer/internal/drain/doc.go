@@ -44,7 +44,7 @@
 //
 // Each balancer drains its own clients. It sends the others its orders and its progress (peers.go), and only one of them
 // rebalances at a time (rebalance_peers.go). The machines' clocks decide between two orders only if their balancers had never been in
-// contact (package drainorders).
+// contact (see [fleet.DrainOrders]).
 //
 // # What the owner must do
 //

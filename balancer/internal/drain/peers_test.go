@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/cluster"
 )
 
@@ -29,8 +29,8 @@ func (f *fixture) hear(r peerReport) {
 
 func TestPeersOrderBeginsADrainWhoseProgressIsReported(t *testing.T) {
 	run(t, withPeer, func(t *testing.T, f *fixture) {
-		orders := map[string]drainorders.Order{"a": {Kind: drainorders.Move, At: f.fleet.Now()}}
-		f.hear(peerReport{Ready: true, Orders: drainorders.Copy{Comets: orders}, Drains: map[string]Progress{"a": {Moved: 3}}})
+		orders := map[string]fleet.DrainOrder{"a": {Kind: fleet.MoveClients, At: f.fleet.Now()}}
+		f.hear(peerReport{Ready: true, Orders: fleet.DrainOrders{Comets: orders}, Drains: map[string]Progress{"a": {Moved: 3}}})
 		pass(time.Second)
 		var sent peerReport
 		if err := json.Unmarshal(*f.gossip.sent.Load(), &sent); err != nil || f.Status(f.a) == nil || sent.Drains["a"].Moved != 7 {
@@ -50,8 +50,8 @@ func TestPeerThatDropsLabelsIsCurrent(t *testing.T) {
 	run(t, withPeer, func(t *testing.T, f *fixture) {
 		at := f.fleet.Now()
 		for _, label := range []string{"java-1", ""} {
-			orders := map[string]drainorders.Order{"a": {Kind: drainorders.Move, At: at, Label: label}}
-			f.hear(peerReport{Ready: true, Orders: drainorders.Copy{Comets: orders}})
+			orders := map[string]fleet.DrainOrder{"a": {Kind: fleet.MoveClients, At: at, Label: label}}
+			f.hear(peerReport{Ready: true, Orders: fleet.DrainOrders{Comets: orders}})
 			if !f.Peers()[0].IsCurrent {
 				t.Errorf("the peer is behind, but has confirmed the drain with the label %q", label)
 			}
@@ -82,7 +82,7 @@ func FuzzReportOfAnotherBalancer(f *testing.F) {
 	m := newFixture(f, nil)
 	f.Fuzz(func(t *testing.T, text []byte) {
 		m.receiveReport(text)
-		if len(m.peers.reports) > maxPeers || len(m.buildReport().Orders.Comets) > 2*drainorders.Limit {
+		if len(m.peers.reports) > maxPeers || len(m.buildReport().Orders.Comets) > 2*fleet.MaxOrders {
 			t.Error("the state has outgrown its limits")
 		}
 	})
@@ -91,9 +91,9 @@ func FuzzReportOfAnotherBalancer(f *testing.F) {
 func TestOvertakenReportIsIgnored(t *testing.T) {
 	t.Parallel()
 	peers := newPeerSet(nil)
-	later := &peerReport{From: "peer", Orders: drainorders.Copy{Clock: 2}, received: time.Now()}
+	later := &peerReport{From: "peer", Orders: fleet.DrainOrders{Clock: 2}, received: time.Now()}
 	peers.keepReport(later)
-	peers.keepReport(&peerReport{From: "peer", Orders: drainorders.Copy{Clock: 1}, received: time.Now()})
+	peers.keepReport(&peerReport{From: "peer", Orders: fleet.DrainOrders{Clock: 1}, received: time.Now()})
 	if got := peers.findReport("peer"); got != later {
 		t.Errorf("got the report %+v, want %+v", got, later)
 	}

@@ -27,7 +27,7 @@ func (c *Comet) HasShownAPI() bool { return c.hasShownAPI.Load() }
 // routeAPI chooses among the comets that offer the API. A caller stays with one comet, so that its messages cannot
 // overtake each other. Comets that take no new sessions are the last resort.
 func routeAPI(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
-	to := chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), func(c *Comet) (rank int, weight uint64) {
+	to := chooseByHashAmong(s.Comets, o.prefixes.key(r.IP), func(c *Comet) (rank int, weight uint64) {
 		if !c.offersAPI.Load() || !c.IsAlive() || c.Is(lifecycle.Unknown) {
 			return worstRank, 0
 		}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -53,8 +52,8 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.drains = nil }
 			}},
 			{"drained by the admin: true", func() func() {
-				f.orders.Give("a", "", drainorders.Move)
-				return func() { f.orders.Give("a", "", drainorders.Undrain) }
+				f.orders.give("a", "", MoveClients)
+				return func() { f.orders.give("a", "", NoDrain) }
 			}},
 			{"off the list since", func() func() {
 				a.unlisted.since = time.Now()

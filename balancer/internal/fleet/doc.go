@@ -14,6 +14,8 @@
 // loaded of two comets, or to the server that has its user's [Login].
 // Each [Decision] has a [Reason], which is the metric label.
 //
+// The fleet also keeps the operator's orders to drain, which balancers exchange and merge (drain_orders.go).
+//
 // The fleet knows nothing of connections. Its owner keeps them in each comet's [Resources], which is
 // inherited by a successor at the same address.
 //
@@ -115,8 +117,8 @@
 // # Placement
 //
 // The two comets are drawn by weight, and compared by sessions per weight. Halley's comets report their sessions, and those of other
-// servers are estimated. Routing by address uses rendezvous hashing, and ignores slow start, because an address must lead to the
-// same server on every balancer. With the address as the only key, its stand-in is chosen by rank (address.go), a failed handshake is not
+// servers are estimated. Routing by address uses rendezvous hashing (rendezvous.go), and ignores slow start, because an address must lead
+// to the same server on every balancer. With the address as the only key, its stand-in is chosen by rank (address.go), a failed handshake is not
 // repeated elsewhere, and an outdone server also loses the next handshake on a WebSocket that is open there.
 //
 // A browser without a login, whose cookie names a suspect server, begins its next session at a better one. Faye's client stays, because

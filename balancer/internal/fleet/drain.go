@@ -6,18 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-)
-
-// DrainMode says what becomes of the clients of a comet that the admin drains.
-type DrainMode = drainorders.Kind
-
-const (
-	// MoveClients has them moved to other comets.
-	MoveClients = drainorders.Move
-	// KeepClients lets them stay, and begin new sessions there.
-	KeepClients = drainorders.Keep
 )
 
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
@@ -37,11 +26,11 @@ func (f *Fleet) updateKeepsClients(c *Comet) {
 }
 
 // orderFor returns the order that applies to c. One about another server that had c's URL does not. The caller holds mu.
-func (f *Fleet) orderFor(c *Comet) drainorders.Order {
-	if order := f.orders.Find(c.Name); order.IsFor(c.label) {
+func (f *Fleet) orderFor(c *Comet) DrainOrder {
+	if order := f.orders.find(c.Name); order.isFor(c.label) {
 		return order
 	}
-	return drainorders.Order{}
+	return DrainOrder{}
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode
@@ -52,7 +41,7 @@ func (f *Fleet) Drain(name string, mode DrainMode) error {
 		for _, c := range f.comets {
 			if c.Name == name {
 				known = true
-				f.orders.Give(name, c.label, mode)
+				f.orders.give(name, c.label, mode)
 			}
 		}
 		f.applyOrders()
@@ -69,15 +58,15 @@ func (f *Fleet) Undrain(name string) error {
 	var known, wouldMoveClients bool
 	var still []string
 	f.update(func() {
-		known = f.orders.Find(name) != drainorders.Order{}
+		known = f.orders.find(name) != DrainOrder{}
 		for _, c := range f.comets {
 			if c.Name != name {
 				continue
 			}
 			known = true
 			wouldMoveClients = wouldMoveClients || (c.KeepsClients() && slices.Contains(c.drains, lifecycle.CauseUnlisted))
-			if !wouldMoveClients && f.orders.Find(c.Origin).Drains() {
-				f.orders.Give(c.Origin, "", drainorders.Undrain)
+			if !wouldMoveClients && f.orders.find(c.Origin).Drains() {
+				f.orders.give(c.Origin, "", NoDrain)
 			}
 			for _, why := range c.drains {
 				if why != lifecycle.CauseAdmin {
@@ -86,7 +75,7 @@ func (f *Fleet) Undrain(name string) error {
 			}
 		}
 		if known && !wouldMoveClients {
-			f.orders.Give(name, "", drainorders.Undrain)
+			f.orders.give(name, "", NoDrain)
 			f.applyOrders()
 		}
 	})
@@ -103,7 +92,7 @@ func (f *Fleet) Undrain(name string) error {
 func (f *Fleet) AbsentDrains() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	byName := f.orders.Copy().Comets
+	byName := f.orders.copy().Comets
 	for _, c := range f.comets {
 		delete(byName, c.Name)
 		delete(byName, c.Origin)
@@ -119,33 +108,33 @@ func (f *Fleet) AbsentDrains() []string {
 }
 
 // Orders returns the drains and undrains, for the [Fleet.MergeOrders] of another balancer.
-func (f *Fleet) Orders() drainorders.Copy {
+func (f *Fleet) Orders() DrainOrders {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.orders.Copy()
+	return f.orders.copy()
 }
 
 // MergeOrders follows those of another balancer's orders that are later than its own.
-func (f *Fleet) MergeOrders(other drainorders.Copy) (err error) {
+func (f *Fleet) MergeOrders(other DrainOrders) (err error) {
 	f.update(func() {
-		err = f.orders.Merge(other)
+		err = f.orders.merge(other)
 		f.applyOrders()
 	})
 	return err
 }
 
 // Now reads the clock by which orders are stamped.
-func (f *Fleet) Now() drainorders.Stamp {
+func (f *Fleet) Now() Stamp {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.orders.Now()
+	return f.orders.now()
 }
 
 // applyOrders brings the comets in line with the orders. A comet that gossips may have got one under its URL, from a
 // balancer that knew it only from the list. The caller holds mu.
 func (f *Fleet) applyOrders() {
 	for _, c := range f.comets {
-		f.orders.Inherit(c.Name, cmp.Or(c.listedAs, c.Name), c.Origin)
+		f.orders.inherit(c.Name, cmp.Or(c.listedAs, c.Name), c.Origin)
 	}
 	for _, c := range f.comets {
 		f.setDraining(c, lifecycle.CauseAdmin, f.orderFor(c).Drains())

@@ -7,9 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/drainorders"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -220,8 +218,8 @@ func TestCometInheritsOnlyTheDrainOfItsNameInTheList(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				g := newGossip()
 				b := newBench(t, g, entry, "http://b")
-				saved := map[string]drainorders.Order{"http://a:80": {Kind: MoveClients, At: 1, Label: "one"}}
-				if err := b.fleet.MergeOrders(drainorders.Copy{Clock: 1, Comets: saved}); err != nil {
+				saved := map[string]DrainOrder{"http://a:80": {Kind: MoveClients, At: 1, Label: "one"}}
+				if err := b.fleet.MergeOrders(DrainOrders{Clock: 1, Comets: saved}); err != nil {
 					t.Fatal(err)
 				}
 				b.run()
@@ -292,7 +290,7 @@ func TestOpenness(t *testing.T) {
 		}
 		byHash, byLoad := map[*Comet]bool{}, map[*Comet]bool{}
 		for n := range 200 {
-			byHash[chooseByHash(cs, rendezvous.Hash(string(rune(n))))] = true
+			byHash[chooseByHash(cs, hashOf(string(rune(n))))] = true
 			byLoad[pickLessLoaded(cs, &routeOptions{randIntN: func(most int) int { return n % most }})] = true
 		}
 		for _, got := range []map[*Comet]bool{byHash, byLoad} {

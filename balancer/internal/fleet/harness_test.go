@@ -20,7 +20,6 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -469,7 +468,7 @@ func testOptions(seed uint64) routeOptions {
 
 func testIP(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}) }
 
-var defaultPrefixes = rendezvous.Prefixes{V4: 32, V6: 64}
+var defaultPrefixes = Prefixes{V4: 32, V6: 64}
 
 // testKey is that of a client by its address.
-func testKey(i int) uint64 { return defaultPrefixes.Key(testIP(i)) }
+func testKey(i int) uint64 { return defaultPrefixes.key(testIP(i)) }

@@ -31,8 +31,8 @@ func (c *Comet) latestTag() sticky.Tag {
 	return c.Tag
 }
 
-// findByTag returns the comet that makes or made the clientIds with a tag, or nil.
-func (s *Snapshot) findByTag(tag sticky.Tag) *Comet {
+// WithTag returns the comet that makes or made the clientIds with a tag, or nil.
+func (s *Snapshot) WithTag(tag sticky.Tag) *Comet {
 	found := s.byTag[tag]
 	if found != nil {
 		return found

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -77,10 +76,10 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) loginServer {
 	case s.keepsBrowsersWithoutAffinity(named.byBrowserCookie) && (r.HasCookies || !o.shuns(named.byBrowserCookie)):
 		h.server = named.byBrowserCookie
 	case named.hasAffinity, named.byBrowserCookie != nil: // all tabs and balancers choose the same stand-in
-		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(named.random), o.newBrowserRank)
+		h.server = chooseByHashAmong(s.Comets, hashOf(named.random), o.newBrowserRank)
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
-		key := o.prefixes.Key(r.IP)
+		key := o.prefixes.key(r.IP)
 		usual = cmp.Or(usual, chooseByHashAmong(s.Comets, key, (*Comet).listedRank))
 		h.server, h.reason = chooseByHashAmong(s.Comets, key, workLogin.rank), ReasonPageIP
 		h.standIn = h.standIn || h.server != usual
@@ -128,9 +127,9 @@ func (h loginServer) standInForSessions(r *RoutingKeys, s *Snapshot, o *routeOpt
 	case h.isNamed():
 		return h
 	case hasBrowserCookie:
-		standIn = chooseByHashAmong(s.Comets, rendezvous.Hash(random), o.sessionRank)
+		standIn = chooseByHashAmong(s.Comets, hashOf(random), o.sessionRank)
 	default:
-		standIn = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), o.sessionRank)
+		standIn = chooseByHashAmong(s.Comets, o.prefixes.key(r.IP), o.sessionRank)
 	}
 	if standIn != nil && standIn != h.server {
 		h.shunned = h.server
@@ -153,7 +152,7 @@ func routeAppRequest(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	if h.server == nil || isClosedToNewUsers {
 		return Decision{Reason: ReasonPageNoComet}
 	}
-	if page := s.maintenancePageFor(h.server, o.prefixes.Key(r.IP)); page != nil {
+	if page := s.maintenancePageFor(h.server, o.prefixes.key(r.IP)); page != nil {
 		return Decision{Comet: page, Reason: ReasonPageRehomed}
 	}
 	return h.addAffinity(r, Decision{Comet: h.server, Reason: h.reason, isNewBrowser: isNewBrowser}, o)
@@ -276,6 +275,25 @@ func (s *Snapshot) findByRouteCookie(value string) *Comet {
 		if c := s.byLabel[value]; c != nil {
 			return c
 		}
+	}
+	return nil
+}
+
+// A maintenance page gets new visitors by its rank, like any other server. The rest of this file shows it to the users that a failing server holds.
+
+// isMaintenancePage reports whether the server is a backup with no sign of the application.
+func (c *Comet) isMaintenancePage() bool {
+	return c.Backup() && !c.SpeaksBayeux() && !c.hasLoginFilter.Load()
+}
+
+// maintenancePageFor returns the maintenance page that a user of c sees instead of its errors, or nil. There is one only while no other
+// server has a better rank. The caller sets no cookie, so that the user finds the login again when c recovers.
+func (s *Snapshot) maintenancePageFor(c *Comet, address uint64) *Comet {
+	if !c.assessment().yieldsToMaintenancePage {
+		return nil
+	}
+	if best := chooseByHashAmong(s.Comets, address, workAppRequest.rank); best != nil && best.isMaintenancePage() {
+		return best
 	}
 	return nil
 }

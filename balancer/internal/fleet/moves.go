@@ -1,11 +1,6 @@
 package fleet
 
-import (
-	"slices"
-
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
-	"github.com/halleycomet/halley/internal/web/sticky"
-)
+import "slices"
 
 // Halley's comets can pass a session on to each other, after which its clientId no longer names its comet.
 
@@ -28,9 +23,6 @@ func (c *Comet) NoteRelease() {
 // MayHaveReleased reports whether c has drained, or was seen to pass a session on.
 func (c *Comet) MayHaveReleased() bool { return c.mayHaveReleased.Load() }
 
-// WithTag returns the incarnation with a tag, or nil if it is not known.
-func (s *Snapshot) WithTag(tag sticky.Tag) *Comet { return s.findByTag(tag) }
-
 // PlaceMovedSession chooses the comet that is to take over a session, or to find it. It returns nil if there is none beside
 // those that were asked already. The tabs of a browser stay together, as they do for new sessions.
 func (f *Fleet) PlaceMovedSession(r *RoutingKeys, asked []*Comet) *Comet {
@@ -42,7 +34,7 @@ func (f *Fleet) PlaceMovedSession(r *RoutingKeys, asked []*Comet) *Comet {
 	}
 	var chosen *Comet
 	if browser := f.BrowserID(r.Cookie); browser != "" && !r.CanReattach {
-		chosen = chooseByHashAmong(comets, rendezvous.Hash(browser), o.sessionRank)
+		chosen = chooseByHashAmong(comets, hashOf(browser), o.sessionRank)
 	} else {
 		chosen = pickLessLoaded(comets, &o)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"go.uber.org/zap"
 )
 
@@ -39,7 +38,7 @@ type reporter struct {
 func (r *RoutingKeys) reporter() reporter {
 	w := reporter{ip: r.IP}
 	if r.ClientID != "" {
-		w.session = rendezvous.Hash(r.ClientID)
+		w.session = hashOf(r.ClientID)
 	}
 	return w
 }

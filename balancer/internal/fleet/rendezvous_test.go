@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -304,4 +305,84 @@ func TestUnlistedKeepsItsWeight(t *testing.T) {
 			t.Errorf("the one that is listed has weight %d", n)
 		}
 	})
+}
+
+func TestPrefixes(t *testing.T) {
+	for _, c := range []struct {
+		v4, v6 int
+		a, b   string
+		same   bool
+	}{
+		{32, 64, "10.1.2.3", "10.1.2.3", true},
+		{32, 64, "10.1.2.3", "10.1.2.4", false},
+		{24, 64, "10.1.2.3", "10.1.2.4", true},
+		{24, 64, "10.1.2.3", "10.1.3.3", false},
+		{32, 64, "2001:db8::1", "2001:db8::ffff:1", true},
+		{32, 64, "2001:db8::1", "2001:db8:0:1::1", false},
+		{32, 128, "2001:db8::1", "2001:db8::2", false},
+		{32, 48, "2001:db8::1", "2001:db8:0:ffff::2", true},
+		{1, 1, "10.1.2.3", "2001:db8::1", false},
+	} {
+		p := Prefixes{c.v4, c.v6}
+		a, b := p.key(netip.MustParseAddr(c.a)), p.key(netip.MustParseAddr(c.b))
+		if (a == b) != c.same {
+			t.Errorf("/%d and /%d: %s and %s: same %v, want %v", c.v4, c.v6, c.a, c.b, a == b, c.same)
+		}
+	}
+	p, a := Prefixes{32, 64}, netip.MustParseAddr("2001:db8::1")
+	if n := testing.AllocsPerRun(100, func() { p.key(a) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+	p.key(netip.Addr{}) // of a client whose address is not known: any key, and no panic
+}
+
+// hashDepth matches the logarithm to nine digits, is monotonic, and is the same on every machine.
+func TestDepth(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 10_000 {
+		x := rng.Uint64() >> rng.IntN(64)
+		got := float64(hashDepth(x)) / (1 << 32)
+		want := 64 - math.Log2(float64(x)+1)
+		if math.Abs(got-want) > 1e-9 {
+			t.Fatalf("depth(%#x) = %.12f, want %.12f", x, got, want)
+		}
+		if least, most := depthBounds(x); least > hashDepth(x) || most < hashDepth(x) || most-least > 1<<32/170 {
+			t.Fatalf("depth(%#x) = %#x is said to be from %#x to %#x", x, hashDepth(x), least, most)
+		}
+		if y := x + rng.Uint64()>>rng.IntN(64); y > x && hashDepth(y) > hashDepth(x) {
+			t.Fatalf("depth(%#x) = %d, depth(%#x) = %d", x, hashDepth(x), y, hashDepth(y))
+		}
+	}
+	for x, want := range map[uint64]uint64{
+		math.MaxUint64: 0, math.MaxUint64 >> 1: 1 << 32, 0: 64 << 32,
+		0xc000000000000000: 0x6a3fe5c7, 0x123456789abcdef0: 0x3d053f6d3,
+	} {
+		if got := hashDepth(x); got != want {
+			t.Errorf("depth(%#x) = %#x, want %#x", x, got, want)
+		}
+	}
+}
+
+// Bids that a quick look cannot tell apart are compared exactly, equal hashes by name.
+func TestBids(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	close := 0
+	for range 200_000 {
+		b := bid{name: "a", weight: 1 + rng.Uint64N(3), hash: rng.Uint64()}
+		o := bid{name: "b", weight: b.weight + 1, hash: rng.Uint64()}
+		mine, theirs := b.weight*hashDepth(o.hash), o.weight*hashDepth(b.hash)
+		if mine/theirs == 1 || theirs/max(mine, 1) == 1 {
+			close++
+		}
+		if got := b.beats(&o); got != (mine > theirs) {
+			t.Fatalf("%+v beats %+v: %v", b, o, got)
+		}
+	}
+	if close < 1000 {
+		t.Errorf("%d are close", close)
+	}
+	a, b := bid{name: "a", weight: 1, hash: 7}, bid{name: "b", weight: 1, hash: 7}
+	if !a.beats(&b) || b.beats(&a) {
+		t.Error("equal hashes are not in the order of names")
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -30,11 +29,11 @@ func (o *routeOptions) retryKeyOf(r *RoutingKeys, s *Snapshot, cookie string) Re
 	case r.Retry != 0:
 		return r.Retry
 	case isTagged && o.keys.Cookie:
-		return RetryKey(rendezvous.Hash(browser))
+		return RetryKey(hashOf(browser))
 	case !r.isPlacedByLoad(s, o):
 		return 0
 	}
-	address := RetryKey(o.prefixes.Key(r.IP))
+	address := RetryKey(o.prefixes.key(r.IP))
 	if r.Upgrade {
 		return address
 	}

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -25,8 +24,8 @@ func TestRoute(t *testing.T) {
 		sameRandom bool // with the random part of the request's
 	}
 	first := func(cs []*Comet) *Comet { return cs[0] }
-	byIP := func(cs []*Comet) *Comet { return chooseByHash(cs, defaultPrefixes.Key(ip)) }
-	byRandom := func(cs []*Comet) *Comet { return chooseByHash(cs, rendezvous.Hash(testRandom)) }
+	byIP := func(cs []*Comet) *Comet { return chooseByHash(cs, defaultPrefixes.key(ip)) }
+	byRandom := func(cs []*Comet) *Comet { return chooseByHash(cs, hashOf(testRandom)) }
 	someone := func(cs []*Comet) *Comet { return nil } // replaced below: any healthy one
 
 	id := sticky.NewClientID(testTag(0))

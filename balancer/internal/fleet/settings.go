@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
-	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/net/discovery"
 )
 
@@ -27,9 +26,9 @@ type Settings struct {
 	// Routing.
 	Place     Place
 	Keys      Keys
-	Prefixes  rendezvous.Prefixes // how many bits of a client's address are used
-	SlowStart time.Duration       // ramp-up time of a newly healthy comet
-	Learnt    bool                // clientIds without a tag are looked up, too
+	Prefixes  Prefixes      // how many bits of a client's address are used
+	SlowStart time.Duration // ramp-up time of a newly healthy comet
+	Learnt    bool          // clientIds without a tag are looked up, too
 
 	SharedSessions bool // listed servers can go on with each other's sessions
 }

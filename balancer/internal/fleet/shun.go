@@ -36,7 +36,7 @@ func (o *routeOptions) shunFailures(r *RoutingKeys, s *Snapshot) {
 		o.retry = o.retryKeyOf(r, s, r.Cookie)
 	}
 	if s.hasFailedAddress && (r.beginsSession() || r.IsForApplication()) {
-		o.address = o.prefixes.Key(r.IP)
+		o.address = o.prefixes.key(r.IP)
 		o.shunsForAddress = s.hasRefugeFor(o.address)
 	}
 }
