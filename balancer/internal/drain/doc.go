@@ -5,7 +5,7 @@
 //
 // The fleet gives a draining comet no new sessions, and calls [Manager.Begin]. A comet that leaves by itself gets no drain, and a drain
 // that keeps its clients only waits for them to go. In any other, a client may leave when it gets a turn (pace.go). Turns come no faster
-// than the drain's rate, no faster than the earlier clients arrive elsewhere (package arrival), and no slower than the deadline requires.
+// than the drain's rate, no faster than the earlier clients arrive elsewhere (arrival.go), and no slower than the deadline requires.
 // While no other comet lets users in, there are none (pause.go). Polls and tunnels compete for the same turns, without priority.
 //
 //	a poll      [Manager.PlanPoll] ─ no turn ──▶ the comet holds it for 3 s at most, so that the client asks again
@@ -34,7 +34,7 @@
 //
 // # A rebalancing
 //
-// A rebalancing goes in rounds. It counts the clients (census.go), plans the moves (package rebalanceplan), and takes clients off
+// A rebalancing goes in rounds. It counts the clients (census.go), plans the moves (rebalance_plan.go), and takes clients off
 // the fuller comets as a drain does, but forces nobody. Those comets still take new sessions, so each client gets a ticket
 // that names its next comet (rebalance_ticket.go). An operator begins a rebalancing, or an uneven load does (rebalance_watch.go).
 // The plan moves the fewest clients that give every comet its exact share. If a comet puts off the release of a tunnel for 5 s, that
@@ -70,6 +70,7 @@
 // Each lock is a leaf. Of the Owner, only CountMoved is called under one.
 //
 //	Manager.mu              the comets whose drains have yet to begin
+//	arrivalTracker.mu       the moved clients that are on their way
 //	openReleases.mu         the released sessions of one drain
 //	deferredDisconnects.mu  its old sessions that have yet to be ended
 //	rebalancer.mu           the status of a rebalancing, and its order

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
@@ -43,7 +42,7 @@ type drain struct {
 	deadline     time.Time
 	maxRate      *rate.Limiter // see takeTurn
 	minRate      *rate.Limiter // see updateMinRate
-	arrivals     *arrival.Move
+	arrivals     *moveArrivals
 	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
 	forRebalance bool                // it is part of a rebalancing
 	disconnects  deferredDisconnects // has a lock of its own
@@ -64,7 +63,7 @@ type drain struct {
 }
 
 // newDrain creates a drain for c. sessions is an estimate of how many are to leave.
-func newDrain(owner Owner, c *fleet.Comet, sessions int64, arrivals *arrival.Move) *drain {
+func newDrain(owner Owner, c *fleet.Comet, sessions int64, arrivals *moveArrivals) *drain {
 	now := time.Now()
 	settings := owner.Settings()
 	perSecond := drainRate(settings, sessions)
@@ -121,7 +120,7 @@ func (m *Manager) pollPause(dr *drain) time.Duration {
 func (m *Manager) runDrain(ctx context.Context, c *fleet.Comet) {
 	var restarted *drain
 	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
-		dr := newDrain(m.owner, c, c.Load.Known(), m.arrivals.NewMove())
+		dr := newDrain(m.owner, c, c.Load.Known(), m.arrivals.newMove())
 		dr.keepsClients = c.KeepsClients()
 		if restarted != nil {
 			dr.continueCounts(restarted)
@@ -151,7 +150,7 @@ func (m *Manager) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) 
 		m.drains.Delete(c)
 		m.numDraining.Add(-1)
 		m.numActive.Add(-1)
-		dr.arrivals.Close()
+		dr.arrivals.close()
 		dr.settleOldReleases(0)
 		cancel()
 		closing.Wait()
@@ -174,12 +173,12 @@ func (m *Manager) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) 
 			return false
 		}
 		now := time.Now()
-		moved := dr.arrivals.Advance()
+		moved := dr.arrivals.advance()
 		if m.updatePause(dr, now) {
 			return true
 		}
 		dr.updateMinRate(now)
-		if !warned && moved.Denied > 0 {
+		if !warned && moved.denied > 0 {
 			warned = true
 			m.log.Warn("moved clients are denied a new session; if only this server has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
@@ -187,7 +186,7 @@ func (m *Manager) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) 
 			forced = true
 			m.owner.EndAllPolls(c, movesSessions)
 		}
-		done := dr.isQuiet(now, m.pollPause(dr)) && moved.UnderWay == 0 && !dr.awaitsMoves()
+		done := dr.isQuiet(now, m.pollPause(dr)) && moved.underWay == 0 && !dr.awaitsMoves()
 		if done {
 			dr.settleOldReleases(0)
 		} else {

@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -215,9 +214,9 @@ func (f *fixture) dismiss(p Poll) (isDismissed bool, next *fleet.Comet) {
 }
 
 // arrive has a client that has left begin a session at comet b.
-func (f *fixture) arrive(c arrival.Client) {
-	f.NoteHandshake(c, f.b, arrival.Sent)
-	f.NoteHandshake(c, f.b, arrival.Accepted)
+func (f *fixture) arrive(c Identity) {
+	f.NoteHandshake(c, f.b, HandshakeSent)
+	f.NoteHandshake(c, f.b, HandshakeAccepted)
 }
 
 // fakeTunnel leads to comet a. It ends as soon as it is closed, and its comet puts off each release.

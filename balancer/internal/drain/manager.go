@@ -7,7 +7,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
@@ -27,7 +26,7 @@ type Manager struct {
 	numDraining atomic.Int64  // their number
 	numActive   atomic.Int64  // the same, and one more during a rebalancing
 	rebalancer  rebalancer
-	arrivals    arrival.Tracker
+	arrivals    arrivalTracker
 
 	mu sync.Mutex
 	// Guarded by mu.

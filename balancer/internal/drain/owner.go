@@ -3,7 +3,6 @@ package drain
 import (
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/web/movewire"
@@ -53,7 +52,7 @@ type Socket any
 // TunnelClient describes the client in a tunnel.
 type TunnelClient struct {
 	Socket     Socket
-	Identity   arrival.Client // from [Manager.Identify]
+	Identity   Identity // from [Manager.Identify]
 	Browser    Key
 	HasSession bool
 	// SharesSession is [Owner.SharesSessions] for the tunnel's own comet, which may be a predecessor of the one that drains.

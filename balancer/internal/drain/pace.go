@@ -5,7 +5,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
@@ -51,15 +50,15 @@ func (dr *drain) updateMinRate(now time.Time) {
 // room returns how many clients may go now, because others have arrived, for lack of time, or as a probe. A rebalancing,
 // which need not move anybody, also waits while most seem to be denied.
 func (dr *drain) room(s *fleet.Snapshot) int {
-	if dr.forRebalance && dr.arrivals.SeemsDenied() {
+	if dr.forRebalance && dr.arrivals.seemsDenied() {
 		return 0
 	}
 	dueForDeadline := int(dr.minRate.Tokens())
 	probes := 0
-	if dr.releasing.Load() == 0 && dr.arrivals.IsProbeDue() {
+	if dr.releasing.Load() == 0 && dr.arrivals.isProbeDue() {
 		probes = 1
 	}
-	return max(dr.arrivals.Room(dr.sessionsPerSecondElsewhere(s)), dueForDeadline, probes)
+	return max(dr.arrivals.room(dr.sessionsPerSecondElsewhere(s)), dueForDeadline, probes)
 }
 
 func (dr *drain) hasRoom(s *fleet.Snapshot) bool { return dr.room(s) > 0 }
@@ -68,10 +67,10 @@ func (dr *drain) hasRoom(s *fleet.Snapshot) bool { return dr.room(s) > 0 }
 func (dr *drain) takeTurnIfRoom(s *fleet.Snapshot) bool { return dr.hasRoom(s) && dr.takeTurn() }
 
 // noteDeparture records that a client is told to begin a session elsewhere.
-func (dr *drain) noteDeparture(c arrival.Client) {
+func (dr *drain) noteDeparture(c Identity) {
 	dr.minRate.Allow()
 	dr.lastDeparture.Store(time.Now().UnixNano()) // it may pause before it shows up
-	dr.arrivals.Depart(c, dr.comet.NameTag)
+	dr.arrivals.depart(c, dr.comet.NameTag)
 }
 
 // sessionsPerSecondElsewhere estimates how many sessions a second the other comets can begin.

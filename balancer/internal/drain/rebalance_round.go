@@ -5,10 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 )
 
@@ -38,11 +36,11 @@ type source struct {
 // target is a comet that takes clients.
 type target struct {
 	comet       *fleet.Comet
-	load        rebalanceplan.Load // before the round
+	load        cometLoad // before the round
 	quota, took int
 }
 
-func (m *Manager) newRound(comets []*fleet.Comet, loads []rebalanceplan.Load, plan rebalanceplan.Plan, budget int, arrivals *arrival.Move) *round {
+func (m *Manager) newRound(comets []*fleet.Comet, loads []cometLoad, plan rebalancePlan, budget int, arrivals *moveArrivals) *round {
 	ro := &round{fleet: m.fleet, budget: budget}
 	for i, c := range comets {
 		switch n := plan[i]; {
@@ -76,7 +74,7 @@ func (ro *round) emptiestTarget() (best *target) {
 	}
 	for _, to := range ro.targets {
 		if to.comet.Is(lifecycle.Healthy) && to.took < ro.fleet.SlowStartQuota(to.comet, to.quota) &&
-			(best == nil || (to.load.Clients+to.took)*best.load.Weight < (best.load.Clients+best.took)*to.load.Weight) {
+			(best == nil || (to.load.clients+to.took)*best.load.weight < (best.load.clients+best.took)*to.load.weight) {
 			best = to
 		}
 	}

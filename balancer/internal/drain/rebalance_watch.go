@@ -8,7 +8,6 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/balancer/internal/rebalanceplan"
 )
 
 // This file decides when to rebalance.
@@ -55,10 +54,10 @@ const (
 )
 
 // loadOf returns the load of a comet, with Clients left at 0.
-func loadOf(c *fleet.Comet, automatic bool) rebalanceplan.Load {
-	return rebalanceplan.Load{
-		Weight: max(c.Weight(), 1), // a reload may just have made it 0
-		Closed: c.Is(lifecycle.Full) || (automatic && c.FullWithin(avoidFullTime)),
+func loadOf(c *fleet.Comet, automatic bool) cometLoad {
+	return cometLoad{
+		weight: max(c.Weight(), 1), // a reload may just have made it 0
+		closed: c.Is(lifecycle.Full) || (automatic && c.FullWithin(avoidFullTime)),
 	}
 }
 
@@ -91,14 +90,14 @@ func (w *loadWatch) sampleAndCheck(m *Manager, now time.Time, after time.Duratio
 	if now.Sub(w.began).Seconds() < after.Seconds()*w.jitter*float64(int(1)<<w.backoff) {
 		return false
 	}
-	loads := make([]rebalanceplan.Load, len(sharers))
+	loads := make([]cometLoad, len(sharers))
 	for i, c := range sharers {
 		loads[i] = loadOf(c, true)
-		loads[i].Clients = (w.sums[c] + w.samples/2) / w.samples
+		loads[i].clients = (w.sums[c] + w.samples/2) / w.samples
 	}
 	w.restart(now)
-	plan := rebalanceplan.Even(loads)
-	return plan.Worthwhile(loads) && plan.Moves() >= minAutomaticMoves
+	plan := planEvenLoad(loads)
+	return plan.worthwhile(loads) && plan.moves() >= minAutomaticMoves
 }
 
 // runRebalancer rebalances when it is asked to, or the load has been uneven for Settings.RebalanceAfter, until ctx ends.

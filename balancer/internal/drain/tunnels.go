@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/sleep"
@@ -85,7 +84,7 @@ type releaseRequests map[tunnel.Closer]*releaseRequest
 
 type releaseRequest struct {
 	first, last   time.Time // These are the times at which the comet was asked.
-	underWaySince time.Time // From then on, the client counts as under way for arrival.ShowTime.
+	underWaySince time.Time // From then on, the client counts as under way for showTime.
 	ticket        ticket    // Only a rebalancing has one.
 }
 
@@ -133,7 +132,7 @@ func (rs releaseRequests) repeat(dr *drain, s *fleet.Snapshot) {
 	now := time.Now()
 	hasRoom := dr.hasRoom(s)
 	for t, r := range rs {
-		needsRoom := now.Sub(r.underWaySince) >= arrival.ShowTime
+		needsRoom := now.Sub(r.underWaySince) >= showTime
 		if !r.isPutOff(t) || (needsRoom && !hasRoom) {
 			continue
 		}

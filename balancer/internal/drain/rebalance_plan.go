@@ -1,39 +1,40 @@
-// Package rebalanceplan computes which moves of clients even out the load of comets.
-package rebalanceplan
+package drain
 
 import (
 	"cmp"
 	"slices"
 )
 
-// Load is the clients of one comet.
-type Load struct {
-	Weight  int  // positive
-	Clients int  // how many it has
-	Fixed   int  // how many of them cannot be moved
-	Closed  bool // it may give clients away, but takes none
+// This file computes which moves of clients even out the load of comets.
+
+// cometLoad is the clients of one comet.
+type cometLoad struct {
+	weight  int  // positive
+	clients int  // how many it has
+	fixed   int  // how many of them cannot be moved
+	closed  bool // it may give clients away, but takes none
 }
 
-// Plan has, for each comet, the number of clients that it takes, or gives away if negative. The sum is 0.
-type Plan []int
+// rebalancePlan has, for each comet, the number of clients that it takes, or gives away if negative. The sum is 0.
+type rebalancePlan []int
 
-// Even returns the fewest moves after which each comet is within one client of its share by weight. A comet that cannot
+// planEvenLoad returns the fewest moves after which each comet is within one client of its share by weight. A comet that cannot
 // reach its share, because of its fixed clients or because it is closed, gets as near as it can, and the others share
 // the rest.
-func Even(loads []Load) Plan {
-	plan := make(Plan, len(loads))
+func planEvenLoad(loads []cometLoad) rebalancePlan {
+	plan := make(rebalancePlan, len(loads))
 	free := make([]int, len(loads)) // the comets that get their share
 	for i := range free {
 		free[i] = i
 	}
 	clients := 0
 	for _, l := range loads {
-		clients += l.Clients
+		clients += l.clients
 	}
 	for len(free) > 0 {
 		weights := 0
 		for _, i := range free {
-			weights += loads[i].Weight
+			weights += loads[i].weight
 		}
 		// Holding one comet at a bound changes the shares of the others. Only the side that is further out in all is sure
 		// to stay at its bounds.
@@ -41,10 +42,10 @@ func Even(loads []Load) Plan {
 		excess := 0
 		for _, i := range free {
 			l := loads[i]
-			share := clients * l.Weight // times weights, as are the bounds
-			if least := min(l.Fixed, l.Clients) * weights; share < least {
+			share := clients * l.weight // times weights, as are the bounds
+			if least := min(l.fixed, l.clients) * weights; share < least {
 				above, excess = append(above, i), excess+least-share
-			} else if most := l.Clients * weights; l.Closed && share > most {
+			} else if most := l.clients * weights; l.closed && share > most {
 				below, excess = append(below, i), excess+most-share
 			}
 		}
@@ -58,9 +59,9 @@ func Even(loads []Load) Plan {
 		}
 		for _, i := range bound {
 			if excess >= 0 {
-				plan[i] = min(loads[i].Fixed-loads[i].Clients, 0)
+				plan[i] = min(loads[i].fixed-loads[i].clients, 0)
 			}
-			clients -= loads[i].Clients + plan[i]
+			clients -= loads[i].clients + plan[i]
 		}
 		free = slices.DeleteFunc(free, func(i int) bool { return slices.Contains(bound, i) })
 	}
@@ -68,13 +69,13 @@ func Even(loads []Load) Plan {
 }
 
 // divideByWeight shares clients out among some comets. Shares are rounded up first where that saves a move.
-func (p Plan) divideByWeight(loads []Load, among []int, clients, weights int) {
+func (p rebalancePlan) divideByWeight(loads []cometLoad, among []int, clients, weights int) {
 	left := clients
 	for _, i := range among {
-		share := clients * loads[i].Weight / weights
-		p[i], left = share-loads[i].Clients, left-share
+		share := clients * loads[i].weight / weights
+		p[i], left = share-loads[i].clients, left-share
 	}
-	fraction := func(i int) int { return clients * loads[i].Weight % weights }
+	fraction := func(i int) int { return clients * loads[i].weight % weights }
 	among = slices.DeleteFunc(among, func(i int) bool { return fraction(i) == 0 })
 	claim := func(i int) int {
 		if p[i] < 0 {
@@ -88,18 +89,18 @@ func (p Plan) divideByWeight(loads []Load, among []int, clients, weights int) {
 	}
 }
 
-// Moves returns how many clients the plan moves.
-func (p Plan) Moves() (n int) {
+// moves returns how many clients the plan moves.
+func (p rebalancePlan) moves() (n int) {
 	for _, change := range p {
 		n += max(change, 0)
 	}
 	return n
 }
 
-// Worthwhile reports whether a comet is more than a tenth away from where the plan would bring it.
-func (p Plan) Worthwhile(loads []Load) bool {
+// worthwhile reports whether a comet is more than a tenth away from where the plan would bring it.
+func (p rebalancePlan) worthwhile(loads []cometLoad) bool {
 	for i, change := range p {
-		if 10*max(change, -change) > loads[i].Clients+change {
+		if 10*max(change, -change) > loads[i].clients+change {
 			return true
 		}
 	}
