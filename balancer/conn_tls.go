@@ -3,7 +3,6 @@ package balancer
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -13,8 +12,8 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
-	"github.com/halleycomet/halley/balancer/internal/dn"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/internal/net/panicguard"
 )
 
@@ -164,7 +163,7 @@ func (b *Balancer) handshakeTLS(c *clientConn, cfg *tls.Config) (net.Conn, error
 	state := conn.ConnectionState()
 	conn.version = state.Version
 	if len(state.PeerCertificates) > 0 {
-		conn.subject = subjectOf(state.PeerCertificates[0])
+		conn.subject = headers.FormatSubject(state.PeerCertificates[0].RawSubject)
 	}
 	c.SetDeadline(time.Time{})
 	c.readyDuringShutdown.Store(b.isStopping())
@@ -216,6 +215,3 @@ func looksLikeHTTP(begin []byte) bool {
 	}
 	return false
 }
-
-// subjectOf returns the subject of a certificate (RFC 2253), in bytes that are allowed in a header.
-func subjectOf(cert *x509.Certificate) string { return dn.Format(cert.RawSubject) }

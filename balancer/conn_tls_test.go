@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
+	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -448,7 +450,7 @@ func TestSubjectKeepsEveryCommonName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := subjectOf(pair.Leaf); got != "CN=kim,CN=Guests" {
+	if got := headers.FormatSubject(pair.Leaf.RawSubject); got != "CN=kim,CN=Guests" {
 		t.Error(got)
 	}
 }

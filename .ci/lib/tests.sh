@@ -60,7 +60,7 @@ e2e() {
 	local alone status=0
 	alone=$(tests_calling proc.NeedMachine)
 	go_test -p 3 -timeout 20m -skip "$alone" "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
-		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/dn ||
+		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/demopage ./balancer/internal/headers ||
 		status=1
 	go_test -p 1 -timeout 20m -run "$alone" "$@" $(packages_with "^func ${alone//[$^]/}\(" e2e) || status=1
 	return $status

@@ -1,7 +1,103 @@
-package dn
+package headers
 
-// shortNames are the names that OpenSSL 3 has for the attributes of distinguished names, by object identifier.
-var shortNames = map[string]string{
+import (
+	"encoding/asn1"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// This file prints the subject of a client's certificate for its header as OpenSSL does with -nameopt RFC2253, which is what applications
+// know from nginx. Package pkix does not: it sorts the attributes and keeps only the last common name, so that different subjects look the same.
+
+type attribute struct {
+	Type  asn1.ObjectIdentifier
+	Value asn1.RawValue
+}
+
+// attributeSET is a relative distinguished name. Package asn1 recognizes a set by the end of the type's name.
+type attributeSET []attribute
+
+// FormatSubject prints a name given in DER, such as the RawSubject of a certificate. The result is printable ASCII. If der is
+// not a name, the result is # and its bytes in hexadecimal, which no name can be mistaken for.
+func FormatSubject(der []byte) string {
+	var name []attributeSET
+	if rest, err := asn1.Unmarshal(der, &name); err != nil || len(rest) > 0 {
+		return fmt.Sprintf("#%X", der)
+	}
+	var parts []string
+	for _, set := range slices.Backward(name) {
+		var attributes []string
+		for _, a := range slices.Backward(set) {
+			attributes = append(attributes, a.String())
+		}
+		if len(attributes) > 0 {
+			parts = append(parts, strings.Join(attributes, "+"))
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// String prints the value in hexadecimal if it is not text, or if the attribute has no short name.
+func (a attribute) String() string {
+	oid := a.Type.String()
+	name, known := attributeNames[oid]
+	if !known {
+		return fmt.Sprintf("%s=#%X", oid, a.Value.FullBytes)
+	}
+	text, ok := attributeText(a.Value)
+	if !ok {
+		return fmt.Sprintf("%s=#%X", name, a.Value.FullBytes)
+	}
+	return name + "=" + escapeAttribute(text)
+}
+
+// attributeText converts the types of strings that package x509 accepts in a name.
+func attributeText(v asn1.RawValue) (text []byte, ok bool) {
+	if v.Class != asn1.ClassUniversal || v.IsCompound {
+		return nil, false
+	}
+	switch v.Tag {
+	case asn1.TagUTF8String:
+		return v.Bytes, true
+	case asn1.TagPrintableString, asn1.TagIA5String, asn1.TagNumericString, asn1.TagT61String:
+		for _, b := range v.Bytes {
+			text = utf8.AppendRune(text, rune(b)) // in practice, T.61 means Latin-1
+		}
+		return text, true
+	case asn1.TagBMPString:
+		for unit := range slices.Chunk(v.Bytes, 2) {
+			if len(unit) < 2 {
+				return nil, false
+			}
+			text = utf8.AppendRune(text, rune(unit[0])<<8|rune(unit[1]))
+		}
+		return text, true
+	}
+	return nil, false
+}
+
+func escapeAttribute(text []byte) string {
+	var s strings.Builder
+	for i, b := range text {
+		first, last := i == 0, i == len(text)-1
+		switch {
+		case b < ' ' || b > '~':
+			fmt.Fprintf(&s, `\%02X`, b)
+			continue
+		case strings.IndexByte(`,+"\<>;`, b) >= 0,
+			b == ' ' && (first || last),
+			b == '#' && first && !last: // OpenSSL leaves a lone # as it is
+			s.WriteByte('\\')
+		}
+		s.WriteByte(b)
+	}
+	return s.String()
+}
+
+// attributeNames are the names that OpenSSL 3 has for the attributes of distinguished names, by object identifier.
+var attributeNames = map[string]string{
 	// X.520
 	"2.5.4.3": "CN", "2.5.4.4": "SN", "2.5.4.5": "serialNumber", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST",
 	"2.5.4.9": "street", "2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "title", "2.5.4.13": "description",

@@ -1,4 +1,4 @@
-package dn
+package headers
 
 import (
 	"encoding/asn1"
@@ -54,14 +54,14 @@ var subjects = map[string][]attributeSET{
 	},
 }
 
-func TestFormat(t *testing.T) {
+func TestFormatSubject(t *testing.T) {
 	t.Parallel()
 	for want, name := range subjects {
-		if got := Format(encode(t, name)); got != want {
+		if got := FormatSubject(encode(t, name)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if got := Format([]byte("\x30\x05CN")); got != "#3005434E" {
+	if got := FormatSubject([]byte("\x30\x05CN")); got != "#3005434E" {
 		t.Errorf("not a name: %s", got)
 	}
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package dn
+package headers
 
 import (
 	"bytes"
@@ -17,14 +17,14 @@ import (
 
 // One long subject has all those above, every attribute that has a name, and every character of Latin-1 in each
 // position and encoding.
-func TestFormatAgreesWithOpenSSL(t *testing.T) {
+func TestFormatSubjectAgreesWithOpenSSL(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "openssl")
 	var name []attributeSET
 	for _, some := range subjects {
 		name = append(name, some...)
 	}
-	for oid := range shortNames {
+	for oid := range attributeNames {
 		name = append(name, attributeSET{text(oid, "x")})
 	}
 	for c := range 256 {
@@ -52,7 +52,7 @@ func TestFormatAgreesWithOpenSSL(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	got, want := "subject="+Format(template.RawSubject)+"\n", string(out)
+	got, want := "subject="+FormatSubject(template.RawSubject)+"\n", string(out)
 	if got != want {
 		i := 0
 		for i < min(len(got), len(want)) && got[i] == want[i] {
