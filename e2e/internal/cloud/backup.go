@@ -21,7 +21,6 @@ import (
 	"github.com/halleycomet/halley/comet/store/jetstream"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // Backup describes the backup of a log whose messages were published one by one, so that each is a record of its own. To restore
@@ -65,7 +64,7 @@ func (b Backup) Write(t *testing.T) (path string, positions []uint64) {
 			r := b.Kinds[i/perPart].recordOf(b.Message(i), fmt.Sprint("old key ", i))
 			r.Sequence, r.Time = first+uint64(i), made.Add(-period/time.Duration(b.Messages)*time.Duration(b.Messages-i)).UnixNano()
 			positions = append(positions, jumps.PositionOf(r.Sequence))
-			data = readwire.AppendRecord(data, r.Sequence-1, r)
+			data = natslog.AppendRecord(data, r.Sequence-1, r)
 			w.Write(data)
 			data = data[:0]
 		}
@@ -111,15 +110,15 @@ func (kind LogKind) StoredSize(m store.Record) int {
 }
 
 // recordOf returns the record of a single message, without its sequence number and time.
-func (kind LogKind) recordOf(m store.Record, key string) readwire.Record {
+func (kind LogKind) recordOf(m store.Record, key string) natslog.Record {
 	const origin = "comet1"
 	subject, hash := strings.ReplaceAll(m.Channel[1:], "/", "."), pack.KeyOf(key)
 	if kind == Packed {
-		return readwire.Record{Subject: []byte(pack.Token), Message: pack.Append(nil, hash, subject, origin, m.User, m.Message)}
+		return natslog.Record{Subject: []byte(pack.Token), Message: pack.Append(nil, hash, subject, origin, m.User, m.Message)}
 	}
 	header := fmt.Appendf(nil, "NATS/1.0\r\nHalley-Origin: %s\r\nNats-Msg-Id: %x\r\n", origin, hash[:12])
 	if m.User != "" {
 		header = fmt.Appendf(header, "%s: %s\r\n", natslog.UserHeader, m.User)
 	}
-	return readwire.Record{Subject: []byte(subject), Header: append(header, "\r\n"...), Message: m.Message}
+	return natslog.Record{Subject: []byte(subject), Header: append(header, "\r\n"...), Message: m.Message}
 }

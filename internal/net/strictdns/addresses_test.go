@@ -15,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/net/strictdns"
-	"github.com/halleycomet/halley/internal/store/storetls"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -47,7 +47,7 @@ func TestSilentAddressLeavesTimeForTheNext(t *testing.T) {
 // users connect to an address as the parts of a comet do, until ctx ends. Each returns an error only if it cannot be set up.
 var users = map[string]func(ctx context.Context, addr string) error{
 	"store": func(ctx context.Context, addr string) error {
-		_, _ = storetls.Dialer{Context: ctx}.Dial("tcp", addr)
+		_, _ = natslog.Dialer{Context: ctx}.Dial("tcp", addr)
 		return nil
 	},
 	"backend": func(_ context.Context, addr string) error {

@@ -16,7 +16,6 @@ import (
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // header is what a log has besides its records. Its JSON is a stored format.
@@ -56,7 +55,7 @@ func (h header) check() error {
 }
 
 // record has a subject without the log's prefix. Its bytes are valid only during the call that gets it.
-type record = readwire.Record
+type record = natslog.Record
 
 // contents are a log that can be read, from a file or from a store.
 type contents struct {
@@ -157,7 +156,7 @@ func (l *link) summarize(ctx context.Context, info *js.StreamInfo) (_ Summary, e
 		return h.summary(t), err
 	}
 	err = l.persist(ctx, func(ctx context.Context) error {
-		part, err := l.Read(ctx, l.conn, info, readwire.Request{Filter: l.AllSubjects(), After: t.first - 1, UpTo: t.first, MaxRecords: 1, MaxBytes: 1}, untilSilence)
+		part, err := l.Read(ctx, l.conn, info, natslog.ReadRequest{Filter: l.AllSubjects(), After: t.first - 1, UpTo: t.first, MaxRecords: 1, MaxBytes: 1}, untilSilence)
 		for _, m := range part.Messages {
 			t.firstEntries = countEntries([]byte(m.Subject), m.Data)
 		}

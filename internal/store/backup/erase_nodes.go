@@ -14,7 +14,6 @@ import (
 
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/natslog"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // maxErasureRounds limits how often the nodes are asked, and how often the comets are told.
@@ -109,7 +108,7 @@ func (l *link) askToErase(ctx context.Context, node string, q natslog.Erasure) (
 	request, _ := json.Marshal(q) // only texts and numbers
 	err = l.persist(ctx, func(ctx context.Context) error {
 		erased = natslog.Erased{}
-		err := natslog.Request(ctx, l.conn, &nats.Msg{Subject: readwire.EraseSubject(node), Data: request}, &erased)
+		err := natslog.Request(ctx, l.conn, &nats.Msg{Subject: natslog.EraseSubject(node), Data: request}, &erased)
 		if mayPass := q.ID != "" && erased.Fault != "" && !erased.HasEnded; mayPass && erased.CanOverwrite {
 			return errors.New(erased.Fault)
 		}

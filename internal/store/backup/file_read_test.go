@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
@@ -20,9 +20,9 @@ func TestImpossibleRecordIsRefused(t *testing.T) {
 		record record
 		want   string
 	}{
-		"a long subject":          {record{Sequence: h.First, Subject: make([]byte, readwire.MaxSubject+1)}, "a field has 60001 bytes"},
-		"a long header":           {record{Sequence: h.First, Subject: subject, Header: make([]byte, readwire.MaxPart+1)}, "a field has 33554433 bytes"},
-		"a long message":          {record{Sequence: h.First, Subject: subject, Message: make([]byte, readwire.MaxPart+1)}, "a field has 33554433 bytes"},
+		"a long subject":          {record{Sequence: h.First, Subject: make([]byte, natslog.MaxRecordSubject+1)}, "a field has 60001 bytes"},
+		"a long header":           {record{Sequence: h.First, Subject: subject, Header: make([]byte, natslog.MaxRecordPart+1)}, "a field has 33554433 bytes"},
+		"a long message":          {record{Sequence: h.First, Subject: subject, Message: make([]byte, natslog.MaxRecordPart+1)}, "a field has 33554433 bytes"},
 		"no subject":              {record{Sequence: h.First}, "a record is impossible"},
 		"a header without an end": {record{Sequence: h.First, Subject: subject, Header: []byte("NATS/1.0\r\n")}, "a record is impossible"},
 		"beyond the last":         {record{Sequence: h.Last + 1, Subject: subject}, "a record is impossible"},

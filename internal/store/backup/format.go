@@ -13,7 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 const (
@@ -47,7 +47,7 @@ func encode(w io.Writer, c contents, progress Progress) (tally, error) {
 	}
 	data, previous := append(binary.AppendUvarint(nil, uint64(len(text))), text...), c.First-1
 	t, err := c.count(progress, "copying", func(r record) error {
-		data = readwire.AppendRecord(data, previous, r)
+		data = natslog.AppendRecord(data, previous, r)
 		_, err := out.Write(data)
 		data, previous = data[:0], r.Sequence
 		return err
@@ -94,7 +94,7 @@ func decode(r io.Reader, use func(contents) error) error {
 	}
 
 	var c contents
-	fields := readwire.Unpacker{In: bufio.NewReader(unpacked)}
+	fields := natslog.Unpacker{In: bufio.NewReader(unpacked)}
 	if err := json.Unmarshal(fields.Field(nil, maxHeaderText), &c.header); err != nil {
 		return finish(fmt.Errorf("%w: %v", errChanged, err))
 	} else if err := c.check(); err != nil {
@@ -102,7 +102,7 @@ func decode(r io.Reader, use func(contents) error) error {
 	}
 	c.each = func(visit func(record) error) error {
 		err := fields.Records(c.First-1, c.Last, visit)
-		if errors.Is(err, readwire.ErrMalformed) {
+		if errors.Is(err, natslog.ErrMalformedRecords) {
 			return finish(fmt.Errorf("%w: %v", errChanged, err))
 		} else if err != nil {
 			return err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // prepareLoad claims the store, and returns its log, or nil, unless a load is bound to fail. It changes nothing.
@@ -107,7 +106,7 @@ func (l *link) load(ctx context.Context, c contents, v vacancy) (*js.StreamInfo,
 	if err != nil {
 		return nil, err
 	}
-	return l.verify(ctx, v, readwire.Verified{Records: records, End: c.Last})
+	return l.verify(ctx, v, natslog.Verified{Records: records, End: c.Last})
 }
 
 // tryLoad loads the contents beside the log, and deletes them again.

@@ -14,15 +14,13 @@ import (
 
 	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/store/natslog"
-	"github.com/halleycomet/halley/internal/store/readwire"
-	"github.com/halleycomet/halley/internal/store/storetls"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
 const (
-	nodeA = storetls.ServerPrefix + "a"
-	nodeB = storetls.ServerPrefix + "b"
-	nodeC = storetls.ServerPrefix + "c"
+	nodeA = natslog.NodePrefix + "a"
+	nodeB = natslog.NodePrefix + "b"
+	nodeC = natslog.NodePrefix + "c"
 )
 
 // newPlainNATS starts a server without JetStream, in whose place the test can answer.
@@ -54,11 +52,11 @@ func failure(code js.ErrorCode) any { return map[string]any{"error": js.APIError
 
 const loadedRecords, loadedEnd = 10, 110
 
-var whole = readwire.Verified{Records: loadedRecords, End: loadedEnd}
+var whole = natslog.Verified{Records: loadedRecords, End: loadedEnd}
 
 // loadedBy returns a store whose nodes all have the log that a link has loaded.
 func loadedBy(l *link) threeNodes {
-	n := threeNodes{disks: map[string]readwire.Verified{nodeA: whole, nodeB: whole, nodeC: whole}, info: js.StreamInfo{
+	n := threeNodes{disks: map[string]natslog.Verified{nodeA: whole, nodeB: whole, nodeC: whole}, info: js.StreamInfo{
 		Config: l.closed(l.NewStream(loadedEnd-loadedRecords+1), natslog.Restoring),
 		State:  js.StreamState{Msgs: loadedRecords, LastSeq: loadedEnd},
 		Cluster: &js.ClusterInfo{Leader: nodeA, Replicas: []*js.PeerInfo{
@@ -77,14 +75,14 @@ func (n *threeNodes) kill(replica int) {
 func (n *threeNodes) serve(s site) {
 	s.answer(natslog.APISubject("INFO", n.info.Config.Name), n.info)
 	for node, has := range n.disks {
-		s.answer(readwire.VerifySubject(node), has)
+		s.answer(natslog.VerifySubject(node), has)
 	}
 }
 
 // threeNodes is what a store says about a loaded log. A node that is not in disks gives no answer.
 type threeNodes struct {
 	info  js.StreamInfo
-	disks map[string]readwire.Verified
+	disks map[string]natslog.Verified
 }
 
 func TestLoadedLogMustBeOnAllNodes(t *testing.T) {
@@ -96,9 +94,9 @@ func TestLoadedLogMustBeOnAllNodes(t *testing.T) {
 		want   error
 	}{
 		"all have it":                      {func(*threeNodes) {}, nil},
-		"a current replica has nothing":    {func(n *threeNodes) { n.disks[nodeC] = readwire.Verified{} }, waits},
-		"a replica lacks a record":         {func(n *threeNodes) { n.disks[nodeB] = readwire.Verified{Records: records - 1, End: end} }, waits},
-		"the leader cannot sync":           {func(n *threeNodes) { n.disks[nodeA] = readwire.Verified{Records: records, End: end, Fault: "no sync"} }, waits},
+		"a current replica has nothing":    {func(n *threeNodes) { n.disks[nodeC] = natslog.Verified{} }, waits},
+		"a replica lacks a record":         {func(n *threeNodes) { n.disks[nodeB] = natslog.Verified{Records: records - 1, End: end} }, waits},
+		"the leader cannot sync":           {func(n *threeNodes) { n.disks[nodeA] = natslog.Verified{Records: records, End: end, Fault: "no sync"} }, waits},
 		"a replica is not current":         {func(n *threeNodes) { n.info.Cluster.Replicas[1].Current = false }, waits},
 		"a replica is not listed":          {func(n *threeNodes) { n.info.Cluster.Replicas = n.info.Cluster.Replicas[:1] }, waits},
 		"the leader gives no answer":       {func(n *threeNodes) { delete(n.disks, nodeA) }, waits},
@@ -133,7 +131,7 @@ func TestRestoreMayLoseOneNodeButAMoveNone(t *testing.T) {
 		"a restore loses one":          {func(n *threeNodes) { n.kill(1) }, true, true},
 		"a move loses one":             {func(n *threeNodes) { n.kill(1) }, false, false},
 		"a restore loses two":          {func(n *threeNodes) { n.kill(0); n.kill(1) }, true, false},
-		"the second node is behind":    {func(n *threeNodes) { n.kill(1); n.disks[nodeB] = readwire.Verified{} }, true, false},
+		"the second node is behind":    {func(n *threeNodes) { n.kill(1); n.disks[nodeB] = natslog.Verified{} }, true, false},
 		"the second gives no response": {func(n *threeNodes) { n.kill(1); delete(n.disks, nodeB) }, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -177,10 +175,10 @@ func TestRestoreWaitsForABusyLeaderWhileItsNodesAdvance(t *testing.T) {
 			l.patience, l.firstSilence = 0, storetest.Patience
 			n := loadedBy(l)
 			var copied atomic.Uint64
-			s.answer(readwire.VerifySubject(nodeA), whole)
-			s.answer(readwire.VerifySubject(nodeB), whole)
-			s.script(readwire.VerifySubject(nodeC), func([]byte) any {
-				return readwire.Verified{Records: min(loadedRecords, copied.Add(step)), End: loadedEnd}
+			s.answer(natslog.VerifySubject(nodeA), whole)
+			s.answer(natslog.VerifySubject(nodeB), whole)
+			s.script(natslog.VerifySubject(nodeC), func([]byte) any {
+				return natslog.Verified{Records: min(loadedRecords, copied.Add(step)), End: loadedEnd}
 			})
 			s.script(natslog.APISubject("INFO", l.Stream), func([]byte) any {
 				if copied.Load() < loadedRecords {
@@ -205,7 +203,7 @@ func TestRestoreWaitsForANodeThatSyncsALargeLog(t *testing.T) {
 	delete(n.disks, nodeA)
 	n.serve(s)
 	synced, rounds := make(chan struct{}), 0
-	s.script(readwire.VerifySubject(nodeA), func([]byte) any {
+	s.script(natslog.VerifySubject(nodeA), func([]byte) any {
 		select {
 		case <-synced:
 		case <-t.Context().Done():
@@ -263,7 +261,7 @@ func TestLoadedLogIsVerifiedByItsNode(t *testing.T) {
 	defer f.Close()
 	to := newNode(t)
 	l := to.link()
-	requests := must(l.conn.SubscribeSync(readwire.VerifySubject(l.conn.ConnectedServerName())))
+	requests := must(l.conn.SubscribeSync(natslog.VerifySubject(l.conn.ConnectedServerName())))
 	mustDo(t, l.conn.FlushTimeout(patience))
 	mustDo(t, to.restore(f, false))
 	mustDo(t, l.conn.FlushTimeout(patience))

@@ -17,7 +17,6 @@ import (
 	"github.com/halleycomet/halley/internal/store/logfiles"
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 const (
@@ -120,7 +119,7 @@ func (p *packer) readFiles(after, upTo uint64) (through uint64, err error) {
 		return 0, cmp.Or(err, errNoSuchLog)
 	}
 	progress, err := all[p.Stream].Read(p.AllSubjects(), after, upTo, func(r logfiles.Record) bool {
-		p.keys.Add(readwire.Record{Sequence: r.Sequence, Time: r.Time, Subject: r.Subject, Header: r.Header, Message: r.Message})
+		p.keys.Add(natslog.Record{Sequence: r.Sequence, Time: r.Time, Subject: r.Subject, Header: r.Header, Message: r.Message})
 		return true
 	})
 	return progress.Through, err
@@ -166,7 +165,7 @@ func (p *packer) write(ctx context.Context, packs [][]byte) error {
 			return err
 		}
 		for _, data := range packs[:n] {
-			p.keys.Add(readwire.Record{Sequence: p.keys.Through() + 1, Time: time.Now().UnixNano(), Subject: []byte(pack.Token), Message: data})
+			p.keys.Add(natslog.Record{Sequence: p.keys.Through() + 1, Time: time.Now().UnixNano(), Subject: []byte(pack.Token), Message: data})
 		}
 		packs = packs[n:]
 	}
@@ -213,7 +212,7 @@ func (p *packer) respond(r *appendRequest, err error) []byte {
 	if err != nil {
 		return []byte(err.Error())
 	}
-	response := append(make([]byte, 0, len(readwire.Appended)+8*len(r.entries)), readwire.Appended...)
+	response := append(make([]byte, 0, len(natslog.Appended)+8*len(r.entries)), natslog.Appended...)
 	for _, e := range r.entries {
 		response = binary.LittleEndian.AppendUint64(response, uint64(p.keys.Find(e.Key)))
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -55,11 +54,11 @@ func TestAppendToAFormerLogIsNeitherStoredNorConfirmed(t *testing.T) {
 			t.Fatal(err)
 		}
 		request := pack.Append([]byte(names.Stream+" "+log+" "), pack.KeyOf("k"), "a", "", "", []byte("{}"))
-		response, err := api.Conn().Request(readwire.AppendSubject(e.serving.Load().Name()), request, storetest.Patience)
+		response, err := api.Conn().Request(natslog.AppendSubject(e.serving.Load().Name()), request, storetest.Patience)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs > 0 || strings.HasPrefix(string(response.Data), readwire.Appended) {
+		if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs > 0 || strings.HasPrefix(string(response.Data), natslog.Appended) {
 			t.Errorf("%s: got %q, then %+v and %v; want a refusal and an empty log", name, response.Data, info, err)
 		}
 	}
@@ -95,14 +94,14 @@ func TestStalledLeaderDropsRequestsBeyondItsLimitAndTakesTheirRepeats(t *testing
 		t.Fatal(err)
 	}
 	const size = 4 << 20
-	subject := readwire.AppendSubject("stalled")
+	subject := natslog.AppendSubject("stalled")
 	requestOf := func(key string) []byte {
 		return pack.Append(fmt.Appendf(nil, "%s %s ", log.Name, log.Metadata[natslog.LogKey]), pack.KeyOf(key), "a", "", "", make([]byte, size))
 	}
 	mustConfirm := func(key string) {
 		testenv.Until(t, storetest.Patience, "a confirmation of "+key, func() bool {
 			response, err := conn.Request(subject, requestOf(key), time.Second)
-			return err == nil && bytes.HasPrefix(response.Data, []byte(readwire.Appended))
+			return err == nil && bytes.HasPrefix(response.Data, []byte(natslog.Appended))
 		})
 	}
 	mustConfirm("first")

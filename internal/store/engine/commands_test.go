@@ -6,14 +6,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/halleycomet/halley/internal/store/readwire"
+	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/test/storetest"
 )
 
 func TestVerificationCountsRecordsAndFindsDamage(t *testing.T) {
 	t.Parallel()
 	cfg := stoppedNodeWith(t, "first", "second", "third")
-	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (readwire.Verified{Records: 3, End: 103}); got != want {
+	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (natslog.Verified{Records: 3, End: 103}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	blocks, _ := filepath.Glob(filepath.Join(cfg.Dir, streamsDir, defaultLog.Stream, "msgs", "*.blk"))
@@ -35,7 +35,7 @@ func TestVerificationCountsRecordsAndFindsDamage(t *testing.T) {
 func TestAnswerToTheCensusNamesTheNode(t *testing.T) {
 	t.Parallel()
 	e, _ := mustStart(t, Config{Dir: t.TempDir()})
-	response, err := apiOf(t, e).Conn().Request(readwire.CensusSubject, []byte(defaultLog.Stream), storetest.Patience)
+	response, err := apiOf(t, e).Conn().Request(natslog.CensusSubject, []byte(defaultLog.Stream), storetest.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"github.com/halleycomet/halley/internal/store/storetls"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // awaitPeers returns when a damaged node may begin anew. Meanwhile its server runs without JetStream and without clients,
@@ -61,7 +61,7 @@ func (e *Engine) checkPeers(ctx context.Context, conn *nats.Conn) error {
 		if name == e.cfg.Name {
 			continue
 		}
-		if err := askHealth(ctx, conn, storetls.ServerPrefix+name); err != nil {
+		if err := askHealth(ctx, conn, natslog.NodePrefix+name); err != nil {
 			return fmt.Errorf("node %s is not healthy: %w", name, err)
 		}
 	}

@@ -16,8 +16,6 @@ import (
 
 	"github.com/halleycomet/halley/internal/store/natslog"
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
-	"github.com/halleycomet/halley/internal/store/storetls"
 	"github.com/halleycomet/halley/internal/test/storetest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -83,7 +81,7 @@ func TestHalfOverwrittenRecordIsNoDamageAtTheStart(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(cfg.Dir, damagedDir)); err == nil || storetest.FilesWith(cfg.Dir, "expired") != nil {
 		t.Errorf("the node has found damage, or has the message in %q", storetest.FilesWith(cfg.Dir, "expired"))
 	}
-	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (readwire.Verified{Records: 1, End: 102}); got != want {
+	if got, want := verify(newLogSet(cfg), defaultLog.Stream), (natslog.Verified{Records: 1, End: 102}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
@@ -133,7 +131,7 @@ func TestNodeDoesNotStopForAnErasureWithoutItsPeers(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
 	conn := apiOf(t, e).Conn()
-	if _, err := conn.Subscribe(healthPrefix+storetls.ServerPrefix+"b", func(*nats.Msg) { giveUp() }); err != nil {
+	if _, err := conn.Subscribe(healthPrefix+natslog.NodePrefix+"b", func(*nats.Msg) { giveUp() }); err != nil {
 		t.Fatal(err)
 	}
 	if e.eraseWhileServing(ctx, instance{server: e.serving.Load(), conn: conn}, elsewhere, job) || !strings.Contains(job.result.Fault, "node b is not healthy") {

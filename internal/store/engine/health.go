@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/halleycomet/halley/internal/store/storetls"
+	"github.com/halleycomet/halley/internal/store/natslog"
 )
 
 // healthPrefix and the name of a node are the subject on which it says what is wrong with it. An empty answer is good.
@@ -58,7 +58,7 @@ func faultOf(s checkable) string {
 // shares its name with no other.
 func Check(ctx context.Context, addr string, secrets []string) error {
 	conn, err := nats.Connect("nats://"+addr, nats.NoReconnect(), nats.SkipHostLookup(),
-		nats.SetCustomDialer(storetls.Dialer{Context: ctx, Secrets: secrets}))
+		nats.SetCustomDialer(natslog.Dialer{Context: ctx, Secrets: secrets}))
 	if err != nil {
 		return err
 	}

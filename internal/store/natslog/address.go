@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/halleycomet/halley/internal/invalid"
-	"github.com/halleycomet/halley/internal/store/storetls"
 )
 
 // Address says where a log is, and how to log in there. Most fields are those of jetstream.Config.
@@ -111,7 +110,7 @@ func (a Address) Dial(ctx context.Context, turn int, onError func(error), option
 	} else {
 		u, _, _ := parseURL(a.URLs[turn%len(a.URLs)])
 		node, opts.Servers = u.Host, []string{u.String()}
-		opts.CustomDialer = storetls.Dialer{Context: ctx, Secrets: a.Secrets}
+		opts.CustomDialer = Dialer{Context: ctx, Secrets: a.Secrets}
 	}
 	if a.CredentialsFile != "" {
 		options = append(options, nats.UserCredentials(a.CredentialsFile))

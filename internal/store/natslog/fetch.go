@@ -11,8 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
-
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // BatchRecords and BatchBytes limit what a comet reads at once.
@@ -50,11 +48,11 @@ func (l Layout) GetDirect(ctx context.Context, conn *nats.Conn, g Get, wait time
 }
 
 // maxPacked is more than a node sends: what it reads at once, and one further record.
-const maxPacked = readwire.MaxPart
+const maxPacked = MaxRecordPart
 
 var errIncomplete = errors.New("reading the log: a part of the response is missing")
 
-// response is that to a direct get, or to a [readwire.Request].
+// response is that to a direct get, or to a [ReadRequest].
 type response struct {
 	messages []Message
 	packed   []byte
@@ -96,14 +94,14 @@ func (r *response) add(m *nats.Msg) error {
 		previous = r.messages[n-1].Sequence
 	}
 	r.status = m.Header.Get("Status")
-	r.through, _ = strconv.ParseUint(m.Header.Get(readwire.ThroughHeader), 10, 64)
-	offset, namedPrevious := m.Header.Get(readwire.OffsetHeader), m.Header.Get(js.LastSequenceHeader)
+	r.through, _ = strconv.ParseUint(m.Header.Get(ThroughHeader), 10, 64)
+	offset, namedPrevious := m.Header.Get(OffsetHeader), m.Header.Get(js.LastSequenceHeader)
 	isPacked := offset != "" && namedPrevious == "" // NATS passes on whatever fields a record has
 	isRefusal := r.status != "" && !isPacked && namedPrevious == ""
 	switch {
 	case r.status == "404" && previous == 0:
 		return nil
-	case isRefusal || r.status == readwire.StatusFailed:
+	case isRefusal || r.status == StatusFailed:
 		return fmt.Errorf("reading the log: %.3s %.200q", r.status, m.Header.Get("Description"))
 	case len(r.messages) > BufferedRecords || len(r.packed) > maxPacked:
 		return errors.New("reading the log: more records than were asked for")
@@ -125,8 +123,8 @@ func (r *response) unpack(after uint64) error {
 	if len(r.packed) == 0 {
 		return nil
 	}
-	records := readwire.Unpacker{In: bytes.NewReader(r.packed)}
-	return records.Records(after, r.through, func(record readwire.Record) error {
+	records := Unpacker{In: bytes.NewReader(r.packed)}
+	return records.Records(after, r.through, func(record Record) error {
 		r.messages = append(r.messages, messageOf(record))
 		return nil
 	})

@@ -7,20 +7,18 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
-
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 func TestPackedResponseIsReadOnlyIfWhole(t *testing.T) {
 	t.Parallel()
-	record := readwire.Record{Sequence: 7, Time: 5, Subject: []byte("a.b"), Header: []byte("NATS/1.0\r\nUser-Id: 1\r\nUser: ann\r\n\r\n"), Message: []byte("{}")}
+	record := Record{Sequence: 7, Time: 5, Subject: []byte("a.b"), Header: []byte("NATS/1.0\r\nUser-Id: 1\r\nUser: ann\r\n\r\n"), Message: []byte("{}")}
 	var pieces []*nats.Msg
-	for piece := range slices.Chunk(append(readwire.AppendRecord(nil, 3, record), 0), 20) {
-		pieces = append(pieces, &nats.Msg{Data: piece, Header: nats.Header{readwire.OffsetHeader: {strconv.Itoa(20 * len(pieces))}}})
+	for piece := range slices.Chunk(append(AppendRecord(nil, 3, record), 0), 20) {
+		pieces = append(pieces, &nats.Msg{Data: piece, Header: nats.Header{OffsetHeader: {strconv.Itoa(20 * len(pieces))}}})
 	}
 	end := pieces[len(pieces)-1].Header
-	end.Set("Status", readwire.StatusDone)
-	end.Set(readwire.ThroughHeader, "9")
+	end.Set("Status", StatusDone)
+	end.Set(ThroughHeader, "9")
 	read := func(pieces []*nats.Msg) (r response, err error) {
 		for _, piece := range pieces {
 			if err := r.add(piece); err != nil {

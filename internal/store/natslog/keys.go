@@ -10,7 +10,6 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // Keys knows the idempotency keys of a log's last [DuplicateWindow], because NATS does not look into packs. It has no lock.
@@ -33,7 +32,7 @@ func (k *Keys) Through() uint64 { return k.through }
 func (k *Keys) Find(key pack.Key) pack.Place { return k.places[key] }
 
 // Add notes the keys of the next record.
-func (k *Keys) Add(record readwire.Record) {
+func (k *Keys) Add(record Record) {
 	r := keyedRecord{sequence: record.Sequence, time: time.Unix(0, record.Time)}
 	if _, isPack := pack.CutToken(record.Subject); isPack {
 		r.keys = make([]pack.Key, 0, pack.Len(record.Message))

@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/store/pack"
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
-func packWithKey(sequence uint64, age time.Duration, key string) readwire.Record {
+func packWithKey(sequence uint64, age time.Duration, key string) Record {
 	data := pack.Append(nil, pack.KeyOf(key), "a", "", "", nil)
-	return readwire.Record{Sequence: sequence, Time: time.Now().Add(-age).UnixNano(), Subject: []byte(pack.Token), Message: data}
+	return Record{Sequence: sequence, Time: time.Now().Add(-age).UnixNano(), Subject: []byte(pack.Token), Message: data}
 }
 
 func TestKeyThatWasStoredAgainOutlastsItsFirstRecord(t *testing.T) {

@@ -12,8 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
-
-	"github.com/halleycomet/halley/internal/store/readwire"
 )
 
 // Message is a record as the store has sent it.
@@ -39,7 +37,7 @@ func ParseMessage(m *nats.Msg) (Message, error) {
 }
 
 // messageOf copies a record that a node has packed.
-func messageOf(r readwire.Record) Message {
+func messageOf(r Record) Message {
 	return Message{Sequence: r.Sequence, Time: time.Unix(0, r.Time).UTC(), Subject: string(r.Subject), Data: bytes.Clone(r.Message), stored: string(r.Header)}
 }
 

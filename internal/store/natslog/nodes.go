@@ -7,9 +7,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
-
-	"github.com/halleycomet/halley/internal/store/storetls"
 )
+
+// NodePrefix begins the name of each node of Halley's own store.
+const NodePrefix = "halley-store-"
 
 // leaderLease is how recently a leader must have heard from a majority. They elect no other before 4 s of silence.
 const leaderLease = 3 * time.Second
@@ -51,7 +52,7 @@ func LeaderName(conn *nats.Conn, info *js.StreamInfo) string {
 }
 
 // IsOwnNode reports whether a server's name is that of a node of Halley's own store.
-func IsOwnNode(name string) bool { return strings.HasPrefix(name, storetls.ServerPrefix) }
+func IsOwnNode(name string) bool { return strings.HasPrefix(name, NodePrefix) }
 
 // IsHeard reports whether the leader hears from a replica.
 func IsHeard(replica *js.PeerInfo) bool {

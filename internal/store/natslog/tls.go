@@ -1,20 +1,88 @@
-package storetls
+package natslog
 
 import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/strictdns"
 )
+
+var errStranger = errors.New("the other side does not know the cluster's secret")
+
+// TLSConfig returns the configuration for both ends of a connection.
+func TLSConfig(secrets []string) (*tls.Config, error) {
+	if len(secrets) == 0 || slices.Contains(secrets, "") {
+		return nil, errors.New("Halley's store needs the cluster's secret") //nolint:staticcheck // a name
+	}
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	template := &x509.Certificate{DNSNames: secretProofs(secrets, "key", public)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	if err != nil {
+		return nil, err
+	}
+	hello := secretProofs(secrets, "hello", nil)
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		Certificates:           []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: private}},
+		NextProtos:             hello,
+		ClientAuth:             tls.RequireAnyClientCert,
+		SessionTicketsDisabled: true,
+		InsecureSkipVerify:     true, // VerifyConnection takes the place of authorities
+		GetConfigForClient: func(caller *tls.ClientHelloInfo) (*tls.Config, error) {
+			return nil, verifyProofs(hello, caller.SupportedProtos)
+		},
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if len(state.PeerCertificates) == 0 {
+				return errStranger
+			}
+			peer := state.PeerCertificates[0]
+			key, ok := peer.PublicKey.(ed25519.PublicKey)
+			if !ok {
+				return errStranger
+			}
+			return verifyProofs(secretProofs(secrets, "key", key), peer.DNSNames)
+		},
+	}, nil
+}
+
+// secretProofs returns an HMAC under each secret, short enough for a label of a host name.
+func secretProofs(secrets []string, purpose string, data []byte) (all []string) {
+	for _, secret := range secrets {
+		mac := hmac.New(sha256.New, []byte(secret))
+		mac.Write(append([]byte("halley store 1 "+purpose+"\x00"), data...))
+		all = append(all, hex.EncodeToString(mac.Sum(nil)[:24]))
+	}
+	return all
+}
+
+func verifyProofs(own, shown []string) error {
+	for _, a := range own {
+		if slices.ContainsFunc(shown, func(b string) bool { return hmac.Equal([]byte(a), []byte(b)) }) {
+			return nil
+		}
+	}
+	return errStranger
+}
 
 // dialTimeout limits a dial with its greeting and handshake.
 const dialTimeout = 2 * time.Second
@@ -61,11 +129,11 @@ func (d Dialer) secureAfterGreeting(conn net.Conn) (net.Conn, error) {
 	if text, ok := bytes.CutPrefix(line, []byte("INFO ")); !ok || json.Unmarshal(text, &info) != nil {
 		return nil, fmt.Errorf("no NATS server: it greets with %.40q", line)
 	}
-	if !strings.HasPrefix(string(info["server_name"]), `"`+ServerPrefix) {
+	if !strings.HasPrefix(string(info["server_name"]), `"`+NodePrefix) {
 		rest, _ := in.Peek(in.Buffered())
 		return withPrefix(conn, append(bytes.Clone(line), rest...)), nil
 	}
-	cfg, err := Config(d.Secrets)
+	cfg, err := TLSConfig(d.Secrets)
 	if err != nil {
 		return nil, err
 	}

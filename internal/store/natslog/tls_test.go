@@ -1,4 +1,4 @@
-package storetls
+package natslog
 
 import (
 	"crypto/tls"
@@ -12,7 +12,7 @@ import (
 
 func config(t *testing.T, secrets string) *tls.Config {
 	t.Helper()
-	cfg, err := Config(strings.Fields(secrets))
+	cfg, err := TLSConfig(strings.Fields(secrets))
 	if err != nil {
 		t.Fatal(err)
 	}
