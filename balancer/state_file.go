@@ -16,7 +16,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/sessions"
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -130,5 +130,5 @@ func writeStateFile(path string, known []sessions.Entry, orders fleet.DrainOrder
 	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, known, orders)); err != nil {
 		return err
 	}
-	return filewatch.Replace(path, text.Bytes())
+	return files.Replace(path, text.Bytes())
 }

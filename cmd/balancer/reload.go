@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer"
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -32,9 +32,9 @@ type reloader struct {
 	level        zap.AtomicLevel
 	balancer     *balancer.Balancer
 	readSettings func() (*settings, error)
-	initial      *settings        // the settings at startup
-	sighup       chan os.Signal   // SIGHUP
-	file         *filewatch.Files // nil: not watched
+	initial      *settings      // the settings at startup
+	sighup       chan os.Signal // SIGHUP
+	file         *files.Watcher // nil: not watched
 	total        *prometheus.CounterVec
 	lastOK       prometheus.Gauge
 	lastOKTime   prometheus.Gauge
@@ -75,7 +75,7 @@ func newReloader(p *process, call cli.Call, sighup chan os.Signal) *reloader {
 	r.lastOK.Set(1)
 	r.lastOKTime.SetToCurrentTime()
 	if path := p.set.Source.File(); path != "" && p.set.watch {
-		r.file = filewatch.New(func([][]byte) error { return r.reload() }, path)
+		r.file = files.NewWatcher(func([][]byte) error { return r.reload() }, path)
 		r.file.OnChange(func(err error) {
 			if err != nil {
 				r.reportFailure(err)

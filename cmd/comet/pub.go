@@ -13,7 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/crowd"
-	"github.com/halleycomet/halley/internal/files/charset"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
@@ -114,7 +114,7 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 			return "", fmt.Errorf("%s has more than %d bytes", from, maxData)
 		}
 		// Windows shells and editors write UTF-16 or a byte order mark.
-		if data, err = charset.Text(data); err != nil {
+		if data, err = files.Text(data); err != nil {
 			return "", cli.Usagef("%s, %v", from, err)
 		}
 	}

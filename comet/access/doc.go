@@ -67,7 +67,7 @@
 // # Files
 //
 // The files with keys and rules are checked for changes every 5 s. If a changed file is invalid, its
-// former content stays in use, and the failure is logged and counted (package filewatch).
+// former content stays in use, and the failure is logged and counted ([files.Watcher]).
 //
 // A change applies to new operations at once. When the next check confirms it, it ends the subscriptions that the rules now
 // deny, and the sessions whose tokens no key verifies. If a subscription now needs the backend's consent, its session ends.

@@ -3,7 +3,7 @@ package access
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 )
 
 type stats struct {
@@ -70,7 +70,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	if r := c.policy.provider; r != nil {
 		collectReloads(out, "keys", float64(r.succeeded.Load()), float64(r.failed.Load()), r.failing.Load())
 	}
-	for name, files := range map[string]*filewatch.Files{"keys": c.policy.keyFile, "rules": c.policy.ruleFile} {
+	for name, files := range map[string]*files.Watcher{"keys": c.policy.keyFile, "rules": c.policy.ruleFile} {
 		if files == nil {
 			continue
 		}

@@ -13,8 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/halleycomet/halley/internal/channellint"
-	"github.com/halleycomet/halley/internal/files/charset"
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/files/yamlfile"
 	"github.com/halleycomet/halley/internal/invalid"
 )
@@ -74,12 +73,12 @@ func (l *operationList) UnmarshalYAML(decode func(any) error) error {
 // All errors are reported at once. If the YAML is invalid or has an unknown field, only that error is reported.
 // See also [Rules.Warnings].
 func ParseRules(data []byte) (*Rules, error) {
-	data, err := charset.Text(data)
+	data, err := files.Text(data)
 	if err != nil {
 		return nil, err
 	}
 	rules, err := parseRulesText(data)
-	return rules, charset.BlameNoBreakSpace(data, err)
+	return rules, files.BlameNoBreakSpace(data, err)
 }
 
 func parseRulesText(data []byte) (*Rules, error) {
@@ -176,7 +175,7 @@ func (c *Config) parseRules(data []byte) (*Rules, error) {
 }
 
 func (c *Config) loadRules() (*Rules, error) {
-	data, err := filewatch.Read(c.RulesFile)
+	data, err := files.Read(c.RulesFile)
 	if err != nil {
 		return nil, err
 	}

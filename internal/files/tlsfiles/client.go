@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // Authorities is a pool of certificate authorities, reloadable from a PEM file.
 type Authorities struct {
 	name    string
-	files   *filewatch.Files
+	files   *files.Watcher
 	current atomic.Pointer[x509.CertPool]
 	skipped atomic.Pointer[[]error] // what is in the file, but not in the pool
 }
@@ -21,7 +21,7 @@ type Authorities struct {
 // LoadAuthorities reads the file.
 func LoadAuthorities(file string) (*Authorities, error) {
 	a := &Authorities{name: file}
-	a.files = filewatch.New(func(contents [][]byte) error {
+	a.files = files.NewWatcher(func(contents [][]byte) error {
 		b, err := parseBundle(contents[0])
 		if err != nil {
 			return err

@@ -11,18 +11,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/halleycomet/halley/internal/files/pemfile"
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // bundle is what a file of certificates holds.
 type bundle struct {
-	blocks  []pemfile.Block     // the certificates
+	blocks  []files.PEMBlock    // the certificates
 	certs   []*x509.Certificate // of blocks; nil where package x509 cannot read one
 	skipped []error             // what else is in the file and has no effect
 }
 
 func parseBundle(data []byte) (*bundle, error) {
-	blocks, err := pemfile.Parse(data)
+	blocks, err := files.ParsePEM(data)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func parseBundle(data []byte) (*bundle, error) {
 		return b, nil
 	case len(b.skipped) > 0:
 		return nil, fmt.Errorf("contains no PEM certificate: %w", b.skipped[0])
-	case slices.ContainsFunc(blocks, pemfile.Block.IsPrivateKey):
+	case slices.ContainsFunc(blocks, files.PEMBlock.IsPrivateKey):
 		return nil, errors.New("contains no PEM certificate, but a private key")
 	}
 	return nil, errors.New("contains no PEM certificate")
@@ -54,11 +54,11 @@ func parseBundle(data []byte) (*bundle, error) {
 
 // parseKey returns the first private key of a file, in PEM.
 func parseKey(data []byte) ([]byte, error) {
-	blocks, err := pemfile.Parse(data)
+	blocks, err := files.ParsePEM(data)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(blocks, pemfile.Block.IsPrivateKey)
+	i := slices.IndexFunc(blocks, files.PEMBlock.IsPrivateKey)
 	switch {
 	case i < 0:
 		return nil, errors.New("contains no PEM private key")
@@ -70,7 +70,7 @@ func parseKey(data []byte) ([]byte, error) {
 	return encodePEM(blocks[i]), nil
 }
 
-func encodePEM(blocks ...pemfile.Block) (text []byte) {
+func encodePEM(blocks ...files.PEMBlock) (text []byte) {
 	for _, b := range blocks {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: b.Type, Bytes: b.Bytes})...)
 	}

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/halleycomet/halley/internal/files/pemfile"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -156,7 +156,7 @@ func TestCertificateThatIsNotValidYetIsWarnedAbout(t *testing.T) {
 	t.Parallel()
 	begins := time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
 	cert := &x509.Certificate{NotBefore: begins, NotAfter: begins.Add(time.Hour)}
-	c := chain{bundle: &bundle{certs: []*x509.Certificate{cert}, blocks: make([]pemfile.Block, 1)}}
+	c := chain{bundle: &bundle{certs: []*x509.Certificate{cert}, blocks: make([]files.PEMBlock, 1)}}
 	const want = "is not valid before 2030-01-01T00:00:00Z"
 	if got := c.warnings(begins.Add(-time.Second)); len(got) != 1 || !strings.Contains(got[0].Error(), want) {
 		t.Errorf("got the warnings %v, want one that says %q", got, want)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
@@ -22,7 +22,7 @@ type Set struct{ pairs []*pair }
 // pair is a certificate with its key.
 type pair struct {
 	name    string // path of the certificate file
-	files   *filewatch.Files
+	files   *files.Watcher
 	current atomic.Pointer[chain]
 }
 
@@ -53,7 +53,7 @@ func LoadSet(certFiles, keyFiles []string) (*Set, error) {
 
 func loadPair(certFile, keyFile string) (*pair, error) {
 	p := &pair{name: certFile}
-	p.files = filewatch.New(p.installChain, certFile, keyFile)
+	p.files = files.NewWatcher(p.installChain, certFile, keyFile)
 	if err := p.files.Load(); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}

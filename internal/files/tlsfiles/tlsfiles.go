@@ -3,10 +3,9 @@
 // A [Set] holds a server's certificates. A [Dialer] holds a client's trusted authorities and its
 // certificate. [Authorities] is a standalone pool, for servers that verify clients. Each lists its
 // [File]s, which [RunAll] checks every [Period]. New contents apply to new connections. If new contents
-// are unusable, the previous ones stay in use, and the failure is logged once and counted (see package
-// filewatch).
+// are unusable, the previous ones stay in use, and the failure is logged once and counted (see [files.Watcher]).
 //
-// A file with a damaged block is unusable as a whole (see package pemfile). A certificate that has expired, or a block
+// A file with a damaged block is unusable as a whole (see [files.ParsePEM]). A certificate that has expired, or a block
 // of a type that has no effect, only causes a warning.
 //
 // The minimum version is TLS 1.2, and the only protocol on top is HTTP/1: neither program speaks
@@ -23,7 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // Period is the interval at which files are checked for changes.
@@ -33,7 +32,7 @@ const Period = 5 * time.Second
 // it by the path of the first file.
 type File struct {
 	name     string
-	files    *filewatch.Files
+	files    *files.Watcher
 	expires  func() time.Time            // nil if it does not expire
 	warnings func(now time.Time) []error // about the contents in use; nil if there never are any
 }

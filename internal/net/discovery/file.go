@@ -8,15 +8,14 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/halleycomet/halley/internal/files/charset"
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/files/yamlfile"
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
 // CheckFile returns all mistakes in a file of comets, including those of which a [Finder] only warns.
 func CheckFile(path string) error {
-	data, err := filewatch.Read(path)
+	data, err := files.Read(path)
 	if err != nil {
 		return err
 	}
@@ -41,7 +40,7 @@ func parseFile(data []byte) ([]Entry, error) {
 // mistakes that make it unusable, and warnings has the others. A file without entries is unusable,
 // since a file that is just being written looks like that.
 func parseList(data []byte) (list []Entry, warnings []error, err error) {
-	if data, err = charset.Text(data); err != nil {
+	if data, err = files.Text(data); err != nil {
 		return nil, nil, err
 	}
 	if isSequence(data) {
@@ -51,7 +50,7 @@ func parseList(data []byte) (list []Entry, warnings []error, err error) {
 	}
 	switch {
 	case err != nil:
-		return nil, warnings, charset.BlameNoBreakSpace(data, err)
+		return nil, warnings, files.BlameNoBreakSpace(data, err)
 	case len(list) == 0:
 		return nil, warnings, errors.New("lists no comet")
 	case len(list) > maxListed:

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/net/strictdns"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -45,7 +45,7 @@ type Config struct {
 type Finder struct {
 	// Fixed after construction.
 	cfg     Config
-	file    *filewatch.Files // nil without one
+	file    *files.Watcher // nil without one
 	lookups *prometheus.CounterVec
 	wake    chan struct{} // buffer 1: the names may have changed
 
@@ -65,7 +65,7 @@ type watchedName struct {
 func New(cfg Config) (*Finder, error) {
 	f := &Finder{cfg: cfg, lookups: newLookupCounter(), wake: make(chan struct{}, 1), names: make(map[lookup]*watchedName)}
 	if cfg.File != "" {
-		f.file = filewatch.New(f.loadFile, cfg.File)
+		f.file = files.NewWatcher(f.loadFile, cfg.File)
 		if err := f.file.Load(); err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@
 // Keys of the file may also be spelled as in CometD: maxInterval for max-interval,
 // ws.idleTimeout for ws-idle-timeout.
 //
-// Files are in UTF-8, or in UTF-16 with a byte order mark (see package charset). The words of a
+// Files are in UTF-8, or in UTF-16 with a byte order mark (see package files). The words of a
 // choice are not case-sensitive. YAML is refused if it has more than 100 levels, 500,000 punctuation marks
 // or 4 MiB of expanded aliases, because parsing it could exhaust the memory (see package yamlfile).
 //

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/halleycomet/halley/internal/files/charset"
+	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
@@ -72,7 +72,7 @@ func (m *mistakes) lines() (lines []string) {
 
 // nameNoBreakSpace explains the escape sequence that stands for a no-break space in a quoted value.
 func nameNoBreakSpace(text string) string {
-	for _, space := range charset.NoBreakSpaces {
+	for _, space := range files.NoBreakSpaces {
 		if escaped := fmt.Sprintf(`\u%04x`, space); strings.Contains(text, escaped) {
 			return text + " (" + escaped + " is a no-break space)"
 		}

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // Ports are the addresses that a program is bound to. The port file has them as lines
@@ -109,7 +109,7 @@ func (p Ports) fileContent() []byte {
 
 // ReadPorts reads a port file. If it does not exist, the error is fs.ErrNotExist.
 func ReadPorts(path string) (Ports, error) {
-	data, err := filewatch.ReadBytes(path)
+	data, err := files.ReadBytes(path)
 	if err != nil {
 		return Ports{}, portFileError(path, err)
 	}

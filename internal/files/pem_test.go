@@ -1,4 +1,4 @@
-package pemfile
+package files
 
 import (
 	"bytes"
@@ -30,7 +30,7 @@ func TestAllBlocksAreRead(t *testing.T) {
 		"commented out":   block + prefixed("# ") + block,
 		"a C string":      block + block + "\x00",
 	} {
-		blocks, err := Parse([]byte(text))
+		blocks, err := ParsePEM([]byte(text))
 		if err != nil || len(blocks) != 2 || !bytes.Equal(blocks[0].Bytes, content) || !bytes.Equal(blocks[1].Bytes, content) {
 			t.Errorf("%s: %d blocks, %v", name, len(blocks), err)
 		}
@@ -53,7 +53,7 @@ func TestDamageIsNamed(t *testing.T) {
 		{strings.ReplaceAll(block, "\n", `\n`), "not valid base64"},
 		{strings.Join(strings.Split(block, ""), "\x00"), "UTF-16"},
 	} {
-		if _, err := Parse([]byte(block + c.second)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ParsePEM([]byte(block + c.second)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v, want %q", c.second, err, c.want)
 		}
 	}
@@ -62,18 +62,18 @@ func TestDamageIsNamed(t *testing.T) {
 func TestEveryCutIsNoticed(t *testing.T) {
 	t.Parallel()
 	for n := 1; n < len(block)-1; n++ {
-		if _, err := Parse([]byte(block + block[:n])); err == nil {
+		if _, err := ParsePEM([]byte(block + block[:n])); err == nil {
 			t.Errorf("no error after %d bytes", n)
 		}
 	}
 }
 
 // Whatever package pem finds in a file is found here too, unless the file is refused.
-func FuzzParse(f *testing.F) {
+func FuzzParsePEM(f *testing.F) {
 	f.Add([]byte(block + "text\n" + block))
 	f.Add([]byte("-----BEGIN EC PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n-----END EC PRIVATE KEY-----"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		blocks, err := Parse(data)
+		blocks, err := ParsePEM(data)
 		if first, _ := pem.Decode(data); err == nil && first != nil && len(blocks) == 0 {
 			t.Errorf("the block %q is skipped", first.Type)
 		}

@@ -1,13 +1,4 @@
-// Package filewatch reloads files when they change: certificates, keys, rules, settings. It compares
-// their contents at intervals instead of relying on events or timestamps. This works on every file
-// system, and for files replaced through symbolic links, as Kubernetes does with secrets.
-//
-// Files that belong together, such as a certificate and its key, are written one after the other.
-// So contents that cannot be used count as a failure only if they are unchanged at the next look.
-// Until there are usable ones, the previous contents stay in use.
-//
-// Nothing here starts a goroutine or holds a lock; [Files.Run] blocks its caller.
-package filewatch
+package files
 
 import (
 	"context"
@@ -15,22 +6,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/halleycomet/halley/internal/files/charset"
 )
 
-// maxSize limits the size of a file, in bytes.
-const maxSize = 4 << 20
-
-// Files are files that are used together.
-type Files struct {
+// Watcher reloads files that are used together.
+type Watcher struct {
 	// fixed after construction
 	paths    []string
 	use      func(contents [][]byte) error
@@ -46,24 +30,24 @@ type Files struct {
 	failing           atomic.Bool
 }
 
-// New names the files. use receives their contents in the order of the paths. It either uses all of
+// NewWatcher names the files. use receives their contents in the order of the paths. It either uses all of
 // them or returns why it cannot. It is never called concurrently.
-func New(use func(contents [][]byte) error, paths ...string) *Files {
-	return &Files{paths: paths, use: use, onCheck: func() {}}
+func NewWatcher(use func(contents [][]byte) error, paths ...string) *Watcher {
+	return &Watcher{paths: paths, use: use, onCheck: func() {}}
 }
 
 // OnChange sets a function that is called instead of logging: with nil after changed contents have
 // been used, and with the error once if they cannot be. Call it before Run.
-func (f *Files) OnChange(changed func(err error)) { f.onChange = changed }
+func (f *Watcher) OnChange(changed func(err error)) { f.onChange = changed }
 
 // writingTime is how long an unusable file is taken to be half written.
 const writingTime = time.Minute
 
 // OnCheck sets a function that is called after each check, except while a file may be half written. Call it before Run.
-func (f *Files) OnCheck(checked func()) { f.onCheck = checked }
+func (f *Watcher) OnCheck(checked func()) { f.onCheck = checked }
 
 // Load reads the files for the first time. Its error contains their names.
-func (f *Files) Load() error {
+func (f *Watcher) Load() error {
 	contents, err := f.readAll()
 	if err != nil {
 		return err
@@ -77,7 +61,7 @@ func (f *Files) Load() error {
 
 // Run checks the files after each period until ctx ends. It logs changes, and once when changed
 // files cannot be used.
-func (f *Files) Run(ctx context.Context, period time.Duration, log *zap.Logger) {
+func (f *Watcher) Run(ctx context.Context, period time.Duration, log *zap.Logger) {
 	tick := time.NewTicker(period)
 	defer tick.Stop()
 	usableAt := time.Now()
@@ -98,12 +82,12 @@ func (f *Files) Run(ctx context.Context, period time.Duration, log *zap.Logger) 
 }
 
 // Counts returns how many changes have been used, and how many could not be.
-func (f *Files) Counts() (reloads, failures uint64) { return f.reloads.Load(), f.failures.Load() }
+func (f *Watcher) Counts() (reloads, failures uint64) { return f.reloads.Load(), f.failures.Load() }
 
 // Failing reports whether a change could not be used, and the files have been neither repaired nor restored since.
-func (f *Files) Failing() bool { return f.failing.Load() }
+func (f *Watcher) Failing() bool { return f.failing.Load() }
 
-func (f *Files) reloadIfChanged(log *zap.Logger) {
+func (f *Watcher) reloadIfChanged(log *zap.Logger) {
 	contents, err := f.readAll()
 	if err == nil {
 		sum := hashContents(contents)
@@ -140,12 +124,12 @@ func (f *Files) reloadIfChanged(log *zap.Logger) {
 	}
 }
 
-func (f *Files) clearFailure() {
+func (f *Watcher) clearFailure() {
 	f.lastError, f.loggedError = "", ""
 	f.failing.Store(false)
 }
 
-func (f *Files) readAll() ([][]byte, error) {
+func (f *Watcher) readAll() ([][]byte, error) {
 	contents := make([][]byte, len(f.paths))
 	var errs []error
 	for i, path := range f.paths {
@@ -158,38 +142,7 @@ func (f *Files) readAll() ([][]byte, error) {
 	return contents, errors.Join(errs...)
 }
 
-// Read reads a file as UTF-8 (see [charset.Decode]). It must be a regular file of at most 4 MiB,
-// since reading a device or a pipe might never end.
-func Read(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: is not a regular file", path)
-	}
-	data, err := ReadBytes(path)
-	return charset.Decode(data), err
-}
-
-// ReadBytes reads a file of at most 4 MiB without converting it. It also accepts a pipe or a device, so it can block.
-func ReadBytes(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxSize+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) > maxSize {
-		return nil, fmt.Errorf("%s: is larger than %d MiB", path, maxSize>>20)
-	}
-	return data, nil
-}
-
-func (f *Files) withPaths(err error) error {
+func (f *Watcher) withPaths(err error) error {
 	return fmt.Errorf("%s: %w", strings.Join(f.paths, ", "), err)
 }
 

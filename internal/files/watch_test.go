@@ -1,4 +1,4 @@
-package filewatch
+package files
 
 import (
 	"errors"
@@ -21,7 +21,7 @@ import (
 type desk struct {
 	t     *testing.T
 	dir   string
-	files *Files
+	files *Watcher
 	log   *zap.Logger
 	said  *observer.ObservedLogs
 
@@ -36,7 +36,7 @@ func newDesk(t *testing.T, a, b string) *desk {
 	d := &desk{t: t, dir: t.TempDir(), log: zap.New(core), said: said}
 	d.write("a", a)
 	d.write("b", b)
-	d.files = New(func(contents [][]byte) error {
+	d.files = NewWatcher(func(contents [][]byte) error {
 		if string(contents[0]) != string(contents[1]) {
 			return errors.New("they do not match")
 		}
@@ -164,7 +164,7 @@ func TestFirstReadingFails(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	for name, path := range map[string]string{"missing": d.path("c"), "a directory": d.dir, "a device": os.DevNull} {
-		if err := New(func([][]byte) error { return nil }, path).Load(); err == nil || !strings.Contains(err.Error(), path) {
+		if err := NewWatcher(func([][]byte) error { return nil }, path).Load(); err == nil || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -1,12 +1,4 @@
-// Package pemfile reads all blocks of a PEM file, or says where it is damaged. Package pem silently skips a block that
-// it does not understand, which turns a chain into a lone certificate.
-//
-// Blocks may be indented, follow a byte order mark, or begin on the line on which the previous one ends: that is what
-// cat makes of several files. Text between blocks is allowed, as OpenSSL writes it. Lines that begin with # are
-// comments, so a block can be commented out.
-//
-// No error quotes the file, since it may hold a private key. The package has no state and starts nothing.
-package pemfile
+package files
 
 import (
 	"encoding/asn1"
@@ -16,8 +8,8 @@ import (
 	"strings"
 )
 
-// Block is one block of a file.
-type Block struct {
+// PEMBlock is one block of a file.
+type PEMBlock struct {
 	Type      string // as in the BEGIN line: CERTIFICATE
 	Bytes     []byte
 	Line      int  // of BEGIN, counted from 1
@@ -25,19 +17,19 @@ type Block struct {
 }
 
 // IsPrivateKey reports whether the block holds a private key in any form.
-func (b Block) IsPrivateKey() bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") }
+func (b PEMBlock) IsPrivateKey() bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") }
 
 var (
-	marker = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9][A-Z0-9 #.]{0,63})-----`)
+	pemMarker = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9][A-Z0-9 #.]{0,63})-----`)
 	// brokenBlock matches what is left of a block whose markers are damaged or gone. In base64, certificates begin with MI.
-	brokenBlock = regexp.MustCompile(`---(BEGIN|END)|\p{Pd} ?(BEGIN|END) [A-Z ]*(CERTIFICATE|KEY)|^MI[A-Za-z0-9+/]{58}`)
-	normalizer  = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
+	brokenBlock   = regexp.MustCompile(`---(BEGIN|END)|\p{Pd} ?(BEGIN|END) [A-Z ]*(CERTIFICATE|KEY)|^MI[A-Za-z0-9+/]{58}`)
+	pemNormalizer = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
 )
 
-// Parse returns the blocks in data. A text without any is not an error.
-func Parse(data []byte) ([]Block, error) {
-	text := strings.TrimSuffix(normalizer.Replace(string(data)), "\x00") // some programs write the end of a C string
-	var p parser
+// ParsePEM returns the blocks in data. A text without any is not an error.
+func ParsePEM(data []byte) ([]PEMBlock, error) {
+	text := strings.TrimSuffix(pemNormalizer.Replace(string(data)), "\x00") // some programs write the end of a C string
+	var p pemParser
 	for line := range strings.Lines(text) {
 		p.line++
 		if err := p.readLine(line); err != nil {
@@ -53,20 +45,20 @@ func Parse(data []byte) ([]Block, error) {
 	return p.blocks, nil
 }
 
-type parser struct {
+type pemParser struct {
 	line   int
-	blocks []Block
-	open   *Block          // between BEGIN and END
+	blocks []PEMBlock
+	open   *PEMBlock       // between BEGIN and END
 	body   strings.Builder // of open, in base64
 }
 
-func (p *parser) readLine(line string) error {
+func (p *pemParser) readLine(line string) error {
 	for {
 		line = strings.TrimSpace(line)
 		if p.open == nil && strings.HasPrefix(line, "#") {
 			return nil
 		}
-		at := marker.FindStringSubmatchIndex(line)
+		at := pemMarker.FindStringSubmatchIndex(line)
 		if at == nil {
 			return p.readText(line)
 		}
@@ -80,7 +72,7 @@ func (p *parser) readLine(line string) error {
 		case begins && at[0] > 0:
 			return fmt.Errorf("line %d: there is other text in front of BEGIN %s", p.line, kind)
 		case begins:
-			p.open = &Block{Type: kind, Line: p.line, Encrypted: strings.HasPrefix(kind, "ENCRYPTED ")}
+			p.open = &PEMBlock{Type: kind, Line: p.line, Encrypted: strings.HasPrefix(kind, "ENCRYPTED ")}
 		case p.open == nil:
 			return fmt.Errorf("line %d: END %s has no BEGIN line", p.line, kind)
 		default:
@@ -93,7 +85,7 @@ func (p *parser) readLine(line string) error {
 }
 
 // readText reads a part of a line that has no marker.
-func (p *parser) readText(text string) error {
+func (p *pemParser) readText(text string) error {
 	switch {
 	case p.open == nil && strings.ContainsRune(text, 0):
 		return fmt.Errorf("line %d: contains binary data, such as DER, PKCS #12 (PFX) or UTF-16; convert it to PEM, and save it as UTF-8", p.line)
@@ -111,7 +103,7 @@ func (p *parser) readText(text string) error {
 }
 
 // finishBlock decodes the open block.
-func (p *parser) finishBlock() (err error) {
+func (p *pemParser) finishBlock() (err error) {
 	p.open.Bytes, err = base64.StdEncoding.DecodeString(p.body.String())
 	if err != nil {
 		return p.blockError("is damaged: it is not valid base64")
@@ -127,6 +119,6 @@ func (p *parser) finishBlock() (err error) {
 	return nil
 }
 
-func (p *parser) blockError(how string) error {
+func (p *pemParser) blockError(how string) error {
 	return fmt.Errorf("line %d: the PEM block %s %s", p.open.Line, p.open.Type, how)
 }

@@ -1,8 +1,4 @@
-// Package charset converts files saved by editors and shells to plain UTF-8. It handles UTF-8, and UTF-16 that begins
-// with a byte order mark.
-//
-// Nothing is guessed: [Text] refuses other encodings and says where. The package has no state and starts nothing.
-package charset
+package files
 
 import (
 	"bytes"
@@ -14,7 +10,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-const advice = "; save it as UTF-8"
+const encodingAdvice = "; save it as UTF-8"
 
 // toUTF8 converts data that begins with a byte order mark, and drops the mark. Invalid UTF-16 becomes U+FFFD and invalid
 // UTF-8 stays as it is, so the conversion cannot fail.
@@ -47,20 +43,20 @@ func Decode(data []byte) []byte {
 func CheckSecret(secret []byte) error {
 	const minLength = 16
 	if len(secret) >= minLength && 3*bytes.Count(secret, []byte{0}) >= len(secret) {
-		return errors.New("at least a third of the secret's bytes are zero, as in UTF-16 or UTF-32" + advice)
+		return errors.New("at least a third of the secret's bytes are zero, as in UTF-16 or UTF-32" + encodingAdvice)
 	}
 	return nil
 }
 
-// Error is why a file cannot be read as text.
-type Error struct {
+// TextError is why a file cannot be read as text.
+type TextError struct {
 	Line int // where the problem was found
 	Why  string
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Why) }
+func (e *TextError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Why) }
 
-// Text converts data that must be valid text; its errors are of type [*Error]. Comments, which begin
+// Text converts data that must be valid text; its errors are of type [*TextError]. Comments, which begin
 // with # at the beginning of a line or after a blank, may be in any encoding, since only people read them.
 func Text(data []byte) ([]byte, error) {
 	const replacement = "\ufffd"
@@ -71,11 +67,11 @@ func Text(data []byte) ([]byte, error) {
 		number++
 		switch {
 		case bytes.IndexByte(line, 0) >= 0:
-			return nil, &Error{number, "contains a zero byte, so it is UTF-16, UTF-32 or not text" + advice}
+			return nil, &TextError{number, "contains a zero byte, so it is UTF-16, UTF-32 or not text" + encodingAdvice}
 		case wasUTF16 && bytes.Contains(line, []byte(replacement)):
-			return nil, &Error{number, "is not valid UTF-16, although the file begins in UTF-16" + advice}
+			return nil, &TextError{number, "is not valid UTF-16, although the file begins in UTF-16" + encodingAdvice}
 		case !utf8.Valid(line) && !utf8.Valid(stripComment(line)):
-			return nil, &Error{number, "is not UTF-8, but perhaps Windows-1252 or another code page" + advice}
+			return nil, &TextError{number, "is not UTF-8, but perhaps Windows-1252 or another code page" + encodingAdvice}
 		}
 	}
 	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
@@ -97,4 +93,31 @@ func stripComment(line []byte) []byte {
 		}
 	}
 	return line
+}
+
+// NoBreakSpaces look like a space, but do not separate anything. They come with text that is copied from a web page or a chat.
+const NoBreakSpaces = "\u00a0\u2007\u202f"
+
+// FindNoBreakSpace returns an error for the first no-break space outside a comment, or nil. Since such a space can be
+// meant, it must not be the only reason to refuse a file.
+func FindNoBreakSpace(text []byte) *TextError {
+	number := 0
+	for line := range bytes.Lines(text) {
+		number++
+		if bytes.ContainsAny(stripComment(line), NoBreakSpaces) {
+			return &TextError{number, "contains a no-break space, which only looks like a space; replace it with an ordinary one"}
+		}
+	}
+	return nil
+}
+
+// BlameNoBreakSpace adds the error of [FindNoBreakSpace] to the errors of a text, if it has any.
+func BlameNoBreakSpace(text []byte, err error) error {
+	if err == nil {
+		return nil
+	}
+	if space := FindNoBreakSpace(text); space != nil {
+		return errors.Join(err, space)
+	}
+	return err
 }
