@@ -14,7 +14,7 @@ import (
 func crowdOnOneComet(t *testing.T, cfg Config, n int) (*testBalancer, []*websocket.Conn, time.Time) {
 	t.Helper()
 	needsFastPath(t)
-	cfg.Place, cfg.HandshakeBurst = PlaceIP, 0
+	cfg.Place, cfg.HandshakeBurst = fleet.PlaceIP, 0
 	var comets []*fakeComet
 	for _, name := range "abcdefghij" {
 		comets = append(comets, newBayeuxComet(t, string(name)))

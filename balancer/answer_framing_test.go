@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -191,7 +192,7 @@ func TestResponseThatArrivesWithCloseNotifyIsWhole(t *testing.T) {
 		go server.Serve(tls.NewListener(corkingListener{ln}, secure))
 		defer server.Close()
 		cfg := quickConfig()
-		cfg.Check = CheckHTTP
+		cfg.Check = healthcheck.HTTP
 		cfg.CheckPath = "/"
 		cfg.CometTLS.CAFile = authority.File
 		cfg.Comets = []string{"https://" + ln.Addr().String()}

@@ -18,7 +18,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/test/dnstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -40,7 +42,7 @@ func TestNameServerAndRequests(t *testing.T) {
 	n.SetZone(t, "comets.example. 0 A 127.0.0.1")
 	cfg := quickConfig()
 	cfg.Comets = []string{"dns://comets.example:" + port}
-	cfg.Discovery = Discovery{DNSServer: n.Addr, DNSInterval: 20 * time.Millisecond}
+	cfg.Discovery = settings.Discovery{DNSServer: n.Addr, DNSInterval: 20 * time.Millisecond}
 	b := runBalancer(t, cfg, nil)
 	b.until("a is healthy", func() bool { return b.has(a) && b.comet(a).Is(lifecycle.Healthy) })
 	if got := b.post(handshakeBody, "Host: www.example").one(t); got.failed() {
@@ -172,7 +174,7 @@ func TestChecksShareOneHTTPSession(t *testing.T) {
 			}
 		})
 		cfg := DefaultConfig()
-		cfg.Comets, cfg.Check = []string{a.url()}, CheckHTTP
+		cfg.Comets, cfg.Check = []string{a.url()}, healthcheck.HTTP
 		r, _ := v.run(cfg, nil)
 		time.Sleep(10 * time.Second)
 		expired.Store(1)

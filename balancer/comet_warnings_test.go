@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
@@ -87,7 +88,7 @@ func TestChecksBehindAFilter(t *testing.T) {
 			404: {"/cometd", "--path"},
 			200: {"--check http", "--path"},
 		} {
-			for _, check := range []Check{CheckConnect, CheckBayeux} {
+			for _, check := range []healthcheck.Kind{healthcheck.Connect, healthcheck.Bayeux} {
 				cfg := quickConfig()
 				cfg.Check = check
 				b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, _ *http.Request) {
@@ -115,7 +116,7 @@ func TestCheckForAPageAtACometWithoutPages(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		cfg := quickConfig()
-		cfg.Check = CheckHTTP
+		cfg.Check = healthcheck.HTTP
 		b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(endpoint.PagesHeader, endpoint.NoPages)
 			if r.Method == http.MethodGet {
@@ -135,7 +136,7 @@ func TestWarningOfAMissingEndpoint(t *testing.T) {
 		var deployed atomic.Bool
 		var asked atomic.Int64
 		cfg := quickConfig()
-		cfg.Check = CheckHTTP
+		cfg.Check = healthcheck.HTTP
 		b, logs := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/cometd" && !deployed.Load() {
 				asked.Add(1)

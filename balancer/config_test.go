@@ -1,107 +1,123 @@
 package balancer
 
 import (
+	"slices"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
-	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func TestDefaultConfigIsValid(t *testing.T) {
-	c := DefaultConfig()
-	c.Comets = []string{"http://a", "http://b:8081/"}
-	if err := c.Validate(); err != nil {
-		t.Error(err)
+func TestReloadAppliesWhatItCan(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", answerOK)
+		cfg := quickConfig()
+		b := startWithComets(t, cfg, a)
+		cfg.Comets = []string{"http://" + a.addr}
+
+		cfg.Limits.MaxBody, cfg.Limits.ReadTimeout, cfg.Path = 50, 2*cfg.Limits.ReadTimeout, "/elsewhere"
+		applied, restart, err := b.Reload(cfg)
+		slices.Sort(restart)
+		if err != nil || !slices.Equal(applied, []string{"max-body"}) || !slices.Equal(restart, []string{"path", "read-timeout"}) {
+			t.Fatalf("%v, %v, %v", applied, restart, err)
+		}
+		if got := b.conf(); got.Path != "/cometd" || got.Limits.ReadTimeout != quickConfig().Limits.ReadTimeout {
+			t.Errorf("what needs a restart has changed: %q, %v", got.Path, got.Limits.ReadTimeout)
+		}
+		r := b.post(`[{"id":"1","channel":"/meta/handshake","version":"1.0"},{}]` + strings.Repeat(" ", 50))
+		if r.status != 413 {
+			t.Errorf("status %d with max-body 50", r.status)
+		}
+
+		bad := cfg
+		bad.Limits.MaxBody, bad.Fall, bad.TrustedProxies = 100, 0, []string{"nonsense"}
+		if _, _, err := b.Reload(bad); err == nil || !strings.Contains(err.Error(), "fall") || !strings.Contains(err.Error(), "trusted-proxies") {
+			t.Errorf("with mistakes: %v", err)
+		}
+		if got := b.conf().Limits.MaxBody; got != 50 {
+			t.Errorf("max-body is %d after a reload that failed", got)
+		}
+		none := cfg
+		none.Comets = nil
+		if _, _, err := b.Reload(none); err == nil {
+			t.Error("no comets: taken")
+		}
+		if applied, restart, err := b.Reload(cfg); err != nil || len(applied) != 0 || len(restart) != 2 {
+			t.Errorf("the same again: %v, %v, %v", applied, restart, err)
+		}
+	})
+}
+
+// Requests go on while the configuration changes under them: none fails, and the
+// race detector sees nothing.
+func TestReloadUnderRequests(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a, c := newFakeComet(t, "a", answerOK), newFakeComet(t, "c", answerOK)
+		cfg := quickConfig()
+		b := startWithComets(t, cfg, a, c)
+		both := []string{"http://" + a.addr, "http://" + c.addr}
+		stop := make(chan struct{})
+		var wg sync.WaitGroup
+		for range 4 {
+			wg.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					r, err := b.do("POST", "/cometd", `[{"id":"1","channel":"/meta/handshake","version":"1.0"}]`)
+					if err != nil || r.status != 200 || strings.Contains(r.body, `"successful":false`) {
+						t.Errorf("%v, %+v", err, r)
+						return
+					}
+				}
+			})
+		}
+		for i := range 100 {
+			cfg.Comets = both[:1+i%2]
+			cfg.Limits.MaxBody, cfg.Limits.Comet.MaxConns = 1000+i, i%2*1000
+			cfg.HandshakeRate = 1000 + i // a low rate would refuse handshakes, and rightly so
+			cfg.TrustedProxies, cfg.Origins = [][]string{nil, {"127.0.0.1"}}[i%2], [][]string{nil, {"*"}}[i%2]
+			cfg.Cookie.Domain = []string{"", "a.example"}[i%2]
+			if applied, restart, err := b.Reload(cfg); err != nil || len(applied) == 0 || len(restart) > 0 {
+				t.Errorf("%v, %v, %v", applied, restart, err)
+			}
+		}
+		close(stop)
+		wg.Wait()
+	})
+}
+
+// The balancer copies the configuration's slices, so the caller's later changes have no effect until the next reload.
+func TestReloadKeepsItsOwnLists(t *testing.T) {
+	cfg := quickConfig()
+	cfg.Comets, cfg.Origins, cfg.TrustedProxies, cfg.ForwardHeaders = []string{"http://127.0.0.1:1"}, []string{"https://a"}, []string{"10.0.0.0/8"}, []string{headers.ForwardFor}
+	b, err := New(cfg, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Comets[0], cfg.Origins[0], cfg.TrustedProxies[0], cfg.ForwardHeaders[0] = "http://127.0.0.1:2", "https://b", "11.0.0.0/8", headers.ForwardProto
+	applied, _, err := b.Reload(cfg)
+	if err != nil || len(applied) != 4 {
+		t.Errorf("%v, %v", applied, err)
 	}
 }
 
-// All mistakes are reported at once, each with the name of its setting.
-func TestValidateNamesAll(t *testing.T) {
-	c := DefaultConfig()
-	c.Path = "cometd/"
-	c.Comets = []string{"http://A.example", "http://a.example:80", "ftp://b", "http://c/cometd", "10.0.0.1:80"}
-	c.Place = "random"
-	c.Keys = Keys{}
-	c.TrustedProxies = []string{"here"}
-	c.Origins = []string{"nowhere"}
-	c.CheckInterval, c.RecheckInterval, c.CheckTimeout = 0, -1, 0
-	c.Fall, c.Rise, c.HandshakeRate = 0, -1, -1
-	c.Cookie = bayeux.Cookie{Name: "a b", Domain: "a;b", Path: "x", SameSite: "none", Partitioned: true}
-	err := c.Validate()
-	if err == nil {
-		t.Fatal("valid")
-	}
-	for _, want := range []string{
-		"path:", `"http://a.example:80": is listed twice`, `"ftp://b": has scheme`, `"10.0.0.1:80": is not a URL like http://host:port`, `"http://c/cometd": has a path`, "place:", "keys:",
-		"trusted-proxies:", "origins:", "check-interval:", "recheck-interval:", "check-timeout:", "fall:", "rise:", "handshake-rate:",
-		"browser-cookie-name:", "browser-cookie-domain:", "browser-cookie-path:", "browser-cookie-same-site:", "browser-cookie-partitioned:",
-	} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%s is missing in:\n%v", want, err)
+// A reload is told to the fleet at once.
+func TestReloadReachesTheFleet(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		cfg := quickConfig()
+		r := startWithComets(t, cfg, a)
+		cfg.Comets = []string{a.url(), other.url()}
+		if _, _, err := r.Reload(cfg); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c = DefaultConfig()
-	c.Place, c.Keys = PlaceIP, Keys{Cookie: true}
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "place:") {
-		t.Errorf("place ip without the key: %v", err)
-	}
-}
-
-// Invalid limits are reported by name, and unusual but valid ones are accepted.
-func TestLimitsAreChecked(t *testing.T) {
-	for _, setting := range []struct {
-		name string
-		of   func(*Limits) *time.Duration
-		zero bool // it may be
-	}{
-		{"read-timeout", func(l *Limits) *time.Duration { return &l.ReadTimeout }, false},
-		{"write-timeout", func(l *Limits) *time.Duration { return &l.WriteTimeout }, false},
-		{"idle-timeout", func(l *Limits) *time.Duration { return &l.IdleTimeout }, false},
-		{"dial-timeout", func(l *Limits) *time.Duration { return &l.DialTimeout }, false},
-		{"redial", func(l *Limits) *time.Duration { return &l.Redial }, false},
-		{"connect-timeout", func(l *Limits) *time.Duration { return &l.ConnectTimeout }, false},
-		{"upstream-timeout", func(l *Limits) *time.Duration { return &l.UpstreamTimeout }, false},
-		{"retry-min", func(l *Limits) *time.Duration { return &l.RetryMin }, false},
-		{"max-idle-time", func(l *Limits) *time.Duration { return &l.MaxIdleTime }, false},
-		{"queue-time", func(l *Limits) *time.Duration { return &l.QueueTime }, false},
-		{"hold", func(l *Limits) *time.Duration { return &l.Hold }, true},
-	} {
-		for value, fine := range map[time.Duration]bool{-1: false, 0: setting.zero, 1: true} {
-			l := defaultLimits()
-			*setting.of(&l) = value
-			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
-				t.Errorf("%s of %d: %v", setting.name, value, err)
-			}
-		}
-	}
-	for _, setting := range []struct {
-		name string
-		of   func(*Limits) *int
-		zero bool
-	}{
-		{"max-body", func(l *Limits) *int { return &l.MaxBody }, false},
-		{"max-idle", func(l *Limits) *int { return &l.MaxIdle }, true},
-		{"comet-max-conns", func(l *Limits) *int { return &l.Comet.MaxConns }, true},
-		{"comet-max-held", func(l *Limits) *int { return &l.Comet.MaxHeld }, true},
-		{"comet-max-waiting", func(l *Limits) *int { return &l.Comet.MaxWaiting }, true},
-		{"comet-max-queue", func(l *Limits) *int { return &l.Comet.MaxQueue }, true},
-	} {
-		for value, fine := range map[int]bool{-1: false, 0: setting.zero, 1: true} {
-			l := defaultLimits()
-			*setting.of(&l) = value
-			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
-				t.Errorf("%s of %d: %v", setting.name, value, err)
-			}
-		}
-	}
-	l := defaultLimits()
-	l.RetryMax = l.RetryMin
-	if l.validate() != nil {
-		t.Error("retry-max may be retry-min")
-	}
-	l.RetryMax--
-	if l.validate() == nil || !strings.Contains(l.validate().Error(), "retry-max: ") {
-		t.Error("retry-max may be below retry-min")
-	}
+		r.until("the comet that was added is there", func() bool { return r.has(other) && r.comet(other).Is(lifecycle.Healthy) })
+	})
 }

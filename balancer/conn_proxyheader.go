@@ -10,22 +10,8 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/proxyheader"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/web/clientip"
-)
-
-// ProxyProtocol says whether client connections begin with a PROXY protocol header, version 1 or 2.
-type ProxyProtocol string
-
-const (
-	// ProxyProtocolOff expects no header. A connection that begins with one is refused, since that
-	// is not valid HTTP.
-	ProxyProtocolOff ProxyProtocol = "off"
-	// ProxyProtocolOptional accepts a header from [Config.TrustedProxies]. From anyone else it is
-	// refused as invalid HTTP or TLS.
-	ProxyProtocolOptional ProxyProtocol = "optional"
-	// ProxyProtocolRequired closes all connections that do not come from [Config.TrustedProxies] or
-	// do not begin with a header.
-	ProxyProtocolRequired ProxyProtocol = "required"
 )
 
 // What became of the PROXY headers of connections: the label of their metric.
@@ -42,7 +28,7 @@ const (
 
 // readProxyHeader reads a connection's PROXY header, if one is expected, and records the client's
 // address.
-func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
+func (b *Balancer) readProxyHeader(c *clientConn, mode settings.ProxyProtocol) error {
 	conf := b.snapshot()
 	result := func(why Reason, err error) error {
 		b.acceptMetrics.proxied.WithLabelValues(string(why)).Inc()
@@ -52,7 +38,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 		return nil
 	}
 	if peer, ok := c.tcpConn.RemoteAddr().(*net.TCPAddr); !ok || !conf.proxies.IsTrusted(clientip.Normalize(peer.AddrPort().Addr())) {
-		if mode == ProxyProtocolRequired {
+		if mode == settings.ProxyProtocolRequired {
 			return result(proxyUntrusted, fmt.Errorf("%v is not a trusted proxy", c.tcpConn.RemoteAddr()))
 		}
 		return nil
@@ -69,7 +55,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 		return result(proxyClosed, err)
 	case status == proxyheader.Malformed:
 		return result(proxyMalformed, errors.New("malformed"))
-	case status == proxyheader.Absent && mode == ProxyProtocolRequired:
+	case status == proxyheader.Absent && mode == settings.ProxyProtocolRequired:
 		return result(proxyMissing, errors.New("missing"))
 	case status == proxyheader.Absent:
 		return result(proxyNone, nil)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -36,27 +37,27 @@ func TestProxyProtocol(t *testing.T) {
 	const line = "PROXY TCP4 203.0.113.7 192.0.2.1 12345 443\r\n"
 	for _, tc := range []struct {
 		name    string
-		mode    ProxyProtocol
+		mode    settings.ProxyProtocol
 		trusted string
 		sent    []string // piece by piece
 		want    string   // in the answer; empty: closed without one
 		counted Reason
 	}{
-		{"required, v1", ProxyProtocolRequired, "127.0.0.0/8", []string{line + pageOverProxy}, "for=203.0.113.7 ", proxyOK},
-		{"required, v2", ProxyProtocolRequired, "127.0.0.0/8", []string{binaryHeader(0x21, 0x21, tcp6, tlvs) + pageOverProxy}, "for=2001:db8::7 ", proxyOK},
-		{"required, in pieces", ProxyProtocolRequired, "127.0.0.0/8", []string{"P", "ROXY TCP4 203.0.1", "13.7 192.0.2.1 12345 443\r", "\nGET /page HT", "TP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"}, "for=203.0.113.7 ", proxyOK},
-		{"required, local", ProxyProtocolRequired, "127.0.0.0/8", []string{binaryHeader(0x20, 0) + pageOverProxy}, "for=127.0.0.1 ", proxyLocal},
-		{"required, missing", ProxyProtocolRequired, "127.0.0.0/8", []string{pageOverProxy}, "", proxyMissing},
-		{"required, malformed", ProxyProtocolRequired, "127.0.0.0/8", []string{strings.Replace(line, "203", "333", 1) + pageOverProxy}, "", proxyMalformed},
-		{"required, from a stranger", ProxyProtocolRequired, "10.0.0.0/8", []string{line + pageOverProxy}, "", proxyUntrusted},
-		{"optional, there", ProxyProtocolOptional, "127.0.0.0/8", []string{line + pageOverProxy}, "for=203.0.113.7 ", proxyOK},
-		{"optional, not there", ProxyProtocolOptional, "127.0.0.0/8", []string{pageOverProxy}, "for=127.0.0.1 ", proxyNone},
-		{"optional, not there, in pieces", ProxyProtocolOptional, "127.0.0.0/8", []string{"P", "OST /page HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"}, "for=127.0.0.1 ", proxyNone},
-		{"optional, malformed", ProxyProtocolOptional, "127.0.0.0/8", []string{binaryHeader(0x29, 0x11, tcp4) + pageOverProxy}, "", proxyMalformed},
-		{"optional, from a stranger", ProxyProtocolOptional, "10.0.0.0/8", []string{line + pageOverProxy}, "HTTP/1.1 400 ", ""},
-		{"optional, binary from a stranger", ProxyProtocolOptional, "10.0.0.0/8", []string{binaryHeader(0x21, 0x11, tcp4) + pageOverProxy}, "HTTP/1.1 400 ", ""},
-		{"optional, a stranger without", ProxyProtocolOptional, "10.0.0.0/8", []string{pageOverProxy}, "for=127.0.0.1 ", ""},
-		{"off", ProxyProtocolOff, "127.0.0.0/8", []string{line + pageOverProxy}, "HTTP/1.1 400 ", ""},
+		{"required, v1", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{line + pageOverProxy}, "for=203.0.113.7 ", proxyOK},
+		{"required, v2", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{binaryHeader(0x21, 0x21, tcp6, tlvs) + pageOverProxy}, "for=2001:db8::7 ", proxyOK},
+		{"required, in pieces", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{"P", "ROXY TCP4 203.0.1", "13.7 192.0.2.1 12345 443\r", "\nGET /page HT", "TP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"}, "for=203.0.113.7 ", proxyOK},
+		{"required, local", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{binaryHeader(0x20, 0) + pageOverProxy}, "for=127.0.0.1 ", proxyLocal},
+		{"required, missing", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{pageOverProxy}, "", proxyMissing},
+		{"required, malformed", settings.ProxyProtocolRequired, "127.0.0.0/8", []string{strings.Replace(line, "203", "333", 1) + pageOverProxy}, "", proxyMalformed},
+		{"required, from a stranger", settings.ProxyProtocolRequired, "10.0.0.0/8", []string{line + pageOverProxy}, "", proxyUntrusted},
+		{"optional, there", settings.ProxyProtocolOptional, "127.0.0.0/8", []string{line + pageOverProxy}, "for=203.0.113.7 ", proxyOK},
+		{"optional, not there", settings.ProxyProtocolOptional, "127.0.0.0/8", []string{pageOverProxy}, "for=127.0.0.1 ", proxyNone},
+		{"optional, not there, in pieces", settings.ProxyProtocolOptional, "127.0.0.0/8", []string{"P", "OST /page HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"}, "for=127.0.0.1 ", proxyNone},
+		{"optional, malformed", settings.ProxyProtocolOptional, "127.0.0.0/8", []string{binaryHeader(0x29, 0x11, tcp4) + pageOverProxy}, "", proxyMalformed},
+		{"optional, from a stranger", settings.ProxyProtocolOptional, "10.0.0.0/8", []string{line + pageOverProxy}, "HTTP/1.1 400 ", ""},
+		{"optional, binary from a stranger", settings.ProxyProtocolOptional, "10.0.0.0/8", []string{binaryHeader(0x21, 0x11, tcp4) + pageOverProxy}, "HTTP/1.1 400 ", ""},
+		{"optional, a stranger without", settings.ProxyProtocolOptional, "10.0.0.0/8", []string{pageOverProxy}, "for=127.0.0.1 ", ""},
+		{"off", settings.ProxyProtocolOff, "127.0.0.0/8", []string{line + pageOverProxy}, "HTTP/1.1 400 ", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := quickConfig()
@@ -107,7 +108,7 @@ func TestProxyProtocolGoesFirst(t *testing.T) {
 	t.Parallel()
 	a := echoForwarded(t)
 	cfg := quickConfig()
-	cfg.ProxyProtocol, cfg.TrustedProxies = ProxyProtocolRequired, []string{"127.0.0.0/8", "198.51.100.1"}
+	cfg.ProxyProtocol, cfg.TrustedProxies = settings.ProxyProtocolRequired, []string{"127.0.0.0/8", "198.51.100.1"}
 	cfg.Limits.ReadTimeout = time.Second // meant for the silent clients, but it applies to all
 	s := &tlsBalancer{authority: tlstest.New(t)}
 	cert, key := s.authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
@@ -140,7 +141,7 @@ func TestProxyProtocolGoesFirst(t *testing.T) {
 func TestConnectionsOfClientsBehindAProxy(t *testing.T) {
 	plainOnly(t, "the header comes first")
 	cfg := quickConfig()
-	cfg.ProxyProtocol, cfg.TrustedProxies, cfg.MaxConnsPerIP = ProxyProtocolRequired, []string{"127.0.0.0/8"}, 2
+	cfg.ProxyProtocol, cfg.TrustedProxies, cfg.MaxConnsPerIP = settings.ProxyProtocolRequired, []string{"127.0.0.0/8"}, 2
 	b := startWithComets(t, cfg, echoForwarded(t))
 	open := func(client string) (conn net.Conn, answered bool) {
 		c := b.connection()

@@ -20,6 +20,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -252,11 +253,11 @@ func TestClientCertificates(t *testing.T) {
 			return string(body)
 		}
 		for _, tc := range []struct {
-			mode                       ClientCert
+			mode                       settings.ClientCert
 			anna, tricky, nobody, evil string
 		}{
-			{ClientCertRequest, `subject=CN=anna,O=Halley\, Inc.`, `subject=CN=eve\0D\0AX-Evil: 1,O=Zo\C3\AB`, "subject=", ""},
-			{ClientCertRequire, `subject=CN=anna,O=Halley\, Inc.`, `subject=CN=eve\0D\0AX-Evil: 1,O=Zo\C3\AB`, "", ""},
+			{settings.ClientCertRequest, `subject=CN=anna,O=Halley\, Inc.`, `subject=CN=eve\0D\0AX-Evil: 1,O=Zo\C3\AB`, "subject=", ""},
+			{settings.ClientCertRequire, `subject=CN=anna,O=Halley\, Inc.`, `subject=CN=eve\0D\0AX-Evil: 1,O=Zo\C3\AB`, "", ""},
 		} {
 			cfg := quickConfig()
 			cfg.TLS.ClientCAFile, cfg.TLS.ClientCert = authority.File, tc.mode
@@ -274,7 +275,7 @@ func TestClientCertificates(t *testing.T) {
 			}
 			s.until("the refusals are counted", func() bool {
 				all := float64(len(requests))
-				return s.handshakesEnded(tlsBadCertificate) == all && (s.handshakesEnded(tlsNoCertificate) == all) == (tc.mode == ClientCertRequire)
+				return s.handshakesEnded(tlsBadCertificate) == all && (s.handshakesEnded(tlsNoCertificate) == all) == (tc.mode == settings.ClientCertRequire)
 			})
 		}
 		// Where no certificates are asked for, the header is one like others.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -54,7 +55,7 @@ func TestPageOnAnotherSiteGetsCookiesThatItsBrowserKeeps(t *testing.T) {
 			}
 		})
 		cfg := quickConfig()
-		cfg.Place = PlaceIP // Otherwise a WebSocket needs no cookie.
+		cfg.Place = fleet.PlaceIP // Otherwise a WebSocket needs no cookie.
 		b := startWithComets(t, cfg, a)
 		expectForms(t, b.post(handshakeBody, fromAnotherSite()...).header, "BAYEUX_BROWSER", crossSiteForm)
 
@@ -155,7 +156,7 @@ func TestUpgradeThatMayBeAThirdPartysGetsBothForms(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
 		cfg := quickConfig()
-		cfg.Place = PlaceIP // Otherwise a WebSocket needs no cookie.
+		cfg.Place = fleet.PlaceIP // Otherwise a WebSocket needs no cookie.
 		left, next := newFakeComet(t, "left", echoSocket), newFakeComet(t, "next", echoSocket)
 		b := startWithComets(t, cfg, left, next)
 		cookie, ownOrigin := strings.TrimPrefix(b.cookieOf(left), "Cookie: "), "https://"+b.addr

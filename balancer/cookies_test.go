@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -62,7 +63,7 @@ func TestTunnelCookie(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		a, c := newFakeComet(t, "a", echoSocket), newFakeComet(t, "c", echoSocket)
 		cfg := quickConfig()
-		cfg.Place = PlaceIP // without a cookie, the WebSocket would find its session by the clientId alone
+		cfg.Place = fleet.PlaceIP // without a cookie, the WebSocket would find its session by the clientId alone
 		b := runBalancer(t, cfg, gossipOf(a, c))
 		_, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -20,7 +21,7 @@ func TestDrainForgetsTheLearntSessionOfAWebSocketThatItCloses(t *testing.T) {
 			t.Parallel()
 			cfg := quickConfig()
 			cfg.Routing.LearnSessions = 10
-			cfg.Place = PlaceIP // The cookie chooses the WebSocket's server.
+			cfg.Place = fleet.PlaceIP // The cookie chooses the WebSocket's server.
 			cfg.DrainTime = 400 * time.Millisecond
 			s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
 			s.first = newFakeComet(t, "first", upgradeWith(extension+"; client_no_context_takeover", s.upgrades))

@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"golang.org/x/sys/unix"
 )
@@ -279,7 +280,7 @@ func TestFastPathWriteTimeoutAnew(t *testing.T) {
 	b.inLoops(func(l *fastLoop) {
 		if l.first != nil { // in its loop, so that nothing is written between the two
 			first = len(l.first.answer)
-			b.setLimits(func(limits *Limits) { limits.WriteTimeout = 50 * time.Millisecond })
+			b.setLimits(func(limits *settings.Limits) { limits.WriteTimeout = 50 * time.Millisecond })
 		}
 	})
 	left := func() (n int) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/framing"
 )
@@ -295,7 +296,7 @@ func TestFastPathReadTimeout(t *testing.T) {
 	request := rawRequest(publishBody("1", "x"))
 	for _, before := range []int{0, 1} {
 		if before > 0 { // the whole request must not be late
-			b.setLimits(func(l *Limits) { l.ReadTimeout = time.Hour })
+			b.setLimits(func(l *settings.Limits) { l.ReadTimeout = time.Hour })
 		}
 		conn := b.connection()
 		conn.SetDeadline(time.Now().Add(20 * time.Second))
@@ -303,7 +304,7 @@ func TestFastPathReadTimeout(t *testing.T) {
 		for range before {
 			io.WriteString(conn, request)
 			httpAnswer(t, br)
-			b.setLimits(func(l *Limits) { l.ReadTimeout = cfg.Limits.ReadTimeout })
+			b.setLimits(func(l *settings.Limits) { l.ReadTimeout = cfg.Limits.ReadTimeout })
 			io.WriteString(conn, request[:40])
 		}
 		if got, err := io.ReadAll(br); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 408") {
@@ -342,7 +343,7 @@ func TestFastPathIdleTimeout(t *testing.T) {
 	b, conn, release := startWithHeldAnswer(t)
 	io.WriteString(conn, rawRequest(publishBody("1", "x")))
 	b.untilFast("the request is forwarded", func(c *fastConn) bool { return c.state == clientForwarded })
-	b.setLimits(func(l *Limits) { l.IdleTimeout = time.Millisecond })
+	b.setLimits(func(l *settings.Limits) { l.IdleTimeout = time.Millisecond })
 	release()
 	br := bufio.NewReader(conn)
 	if _, body := httpAnswer(t, br); body != "[]" {
@@ -359,7 +360,7 @@ func TestFastPathPollOutlastsReadTimeout(t *testing.T) {
 	needsFastPath(t)
 	const timeout = time.Millisecond
 	b, conn, release := startWithHeldAnswer(t)
-	b.setLimits(func(l *Limits) { l.ReadTimeout = timeout })
+	b.setLimits(func(l *settings.Limits) { l.ReadTimeout = timeout })
 	poll := []byte(rawRequest(connectBody("1", "x")))
 	b.inLoops(func(l *fastLoop) {
 		if c := l.first; c != nil { // Both parts come in one turn of the loop, so the timeout cannot pass between them.

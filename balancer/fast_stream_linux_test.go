@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 )
 
 // streamFramings are the ways in which a server may begin and end a body of that size.
@@ -132,7 +133,7 @@ func TestStreamInALoopIsCutVisibly(t *testing.T) {
 		"its application is given up": func(s *halfStream) { s.interruptApplication(resourcesOf(s.comet(s.server))) },
 		"the stop time is over":       func(s *halfStream) { s.fast.closeAll() },
 		"the server is silent": func(s *halfStream) {
-			s.setLimits(func(l *Limits) { l.ConnectTimeout = 10 * time.Millisecond })
+			s.setLimits(func(l *settings.Limits) { l.ConnectTimeout = 10 * time.Millisecond })
 			io.WriteString(s.conn, "x")
 		},
 	} {

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 
 	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -215,7 +216,7 @@ func TestFaultsOnBothSides(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, limits := range map[string]CometLimits{
+	for name, limits := range map[string]settings.CometLimits{
 		"no limits": {},
 		"limits":    {MaxConns: 10, MaxHeld: 4, MaxWaiting: 6, MaxQueue: 20},
 	} {
@@ -306,12 +307,12 @@ func injectFaults(ctx context.Context, t *testing.T, b *testBalancer, cfg Config
 			}
 		case 6:
 			cfg.Comets = slices.Delete(slices.Clone(list), n, n+1)
-			cfg.Limits.Comet = CometLimits{MaxConns: 4 + n, MaxHeld: 2 + n, MaxWaiting: 3, MaxQueue: 5}
+			cfg.Limits.Comet = settings.CometLimits{MaxConns: 4 + n, MaxHeld: 2 + n, MaxWaiting: 3, MaxQueue: 5}
 			cfg.Limits.MaxIdle, cfg.DrainTime = n, 200*time.Millisecond
 			fallthrough
 		case 7:
 			if i%8 == 7 {
-				cfg.Comets, cfg.Limits.Comet, cfg.Limits.MaxIdle = list, most, defaultLimits().MaxIdle
+				cfg.Comets, cfg.Limits.Comet, cfg.Limits.MaxIdle = list, most, DefaultConfig().Limits.MaxIdle
 			}
 			if _, restart, err := b.Reload(cfg); err != nil || len(restart) > 0 {
 				t.Errorf("reload: %v, %v", restart, err)

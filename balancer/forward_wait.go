@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/limit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 )
 
 // Requests that cannot be served yet wait here instead of being told to retry later, because many clients
@@ -64,7 +65,7 @@ func (rq *request) refusalDeadline(wait time.Duration) time.Time {
 }
 
 // deadline returns the end of a wait with its random delay, or a random time shortly before most has passed.
-func (w *waitState) deadline(l *Limits, wait, most time.Duration) time.Time {
+func (w *waitState) deadline(l *settings.Limits, wait, most time.Duration) time.Time {
 	if w.jitter == 0 {
 		w.jitter = l.RetryMin + rand.N(l.RetryMax-l.RetryMin+1)
 	}

@@ -14,23 +14,6 @@ import (
 // A server may have several Bayeux endpoints, which share its cookies, its failover and its drains. Only failures of the
 // first count: a verdict moves a browser's cookie, and would thus cost it the sessions at the endpoints that work.
 
-// splitPaths returns the endpoints of [Config.Path]. There is at least one.
-func splitPaths(list string) []string {
-	paths := strings.Split(list, ",")
-	for i, path := range paths {
-		paths[i] = withoutWildcard(strings.TrimSpace(path))
-	}
-	return paths
-}
-
-// withoutWildcard turns a servlet mapping such as /cometd/* into the path that it stands for.
-func withoutWildcard(path string) string {
-	if path == "/*" {
-		return "/"
-	}
-	return strings.TrimSuffix(path, "/*")
-}
-
 // firstPath returns the endpoint for the balancer's own requests. Path must have been normalized.
 func (c *Config) firstPath() string {
 	first, _, _ := strings.Cut(c.Path, ",")

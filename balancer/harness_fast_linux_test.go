@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/balancer/settings"
 	"golang.org/x/sys/unix"
 )
 
@@ -63,7 +64,7 @@ func (r *testBalancer) untilFast(what string, is func(*fastConn) bool) {
 }
 
 // setLimits changes the limits in force, also those that a reload would keep. It may be called in a loop.
-func (r *testBalancer) setLimits(change func(*Limits)) {
+func (r *testBalancer) setLimits(change func(*settings.Limits)) {
 	r.t.Helper()
 	cfg := r.snapshot().Config
 	change(&cfg.Limits)

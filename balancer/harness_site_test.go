@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/web/endpoint"
@@ -78,7 +79,7 @@ func newSite(t *testing.T, roles []role, change func(*Config)) *site {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &site{net: v, ctx: ctx}
 	cfg := DefaultConfig()
-	cfg.Check = CheckHTTP
+	cfg.Check = healthcheck.HTTP
 	cfg.CheckPath = "/health"
 	cfg.TrustedProxies = []string{"0.0.0.0/0"}
 	for i, r := range roles {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/memnet"
@@ -194,7 +195,7 @@ func TestApplicationIsGivenUpWithoutAWitness(t *testing.T) {
 // Only the server's health page hangs.
 func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 	cfg := DefaultConfig()
-	cfg.Check, cfg.CheckPath = CheckHTTP, "/health"
+	cfg.Check, cfg.CheckPath = healthcheck.HTTP, "/health"
 	for head, headers := range map[string]string{"200 OK\r\n": "", "101 OK\r\n" + upgradeHeaders: upgradeHeaders} {
 		t.Run(head[:3], func(t *testing.T) {
 			testenv.NeedVirtualTime(t)

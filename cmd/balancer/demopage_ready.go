@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -18,16 +17,6 @@ const (
 	clusterSettleTime   = 5 * time.Second
 	clusterPollInterval = 100 * time.Millisecond
 )
-
-// checkDemoURL accepts an empty text, which means that there is no announcement.
-func checkDemoURL(text string) error {
-	u, err := url.Parse(text)
-	isWebAddress := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
-	if text != "" && !isWebAddress {
-		return fmt.Errorf("%q is not a URL such as http://127.0.0.1:8080", text)
-	}
-	return nil
-}
 
 // announceDemoPage prints one line with the address of the demo page when the cluster is ready, and returns when ctx ends.
 // The line is for a person who watches the logs of all containers, so it is not in the log's format.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cmd/balancer/internal/demopage"
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -63,9 +64,9 @@ func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 		demoPage    bool
 		token, want string
 	}{{true, "", "127.0.0.1:9090"}, {true, "secret", "0.0.0.0:9090"}, {false, "", "0.0.0.0:9090"}} {
-		set := declareServe(&cli.Settings{})
-		set.demoPage, set.AdminToken, set.Admin = c.demoPage, c.token, "0.0.0.0:9090"
-		_ = set.check()
+		set := settings.Declare(&cli.Settings{})
+		set.DemoPage, set.AdminToken, set.Admin = c.demoPage, c.token, "0.0.0.0:9090"
+		_ = set.Check()
 		if set.Admin != c.want { // the error about missing comets does not matter here
 			t.Errorf("%+v: the admin is at %s", c, set.Admin)
 		}
@@ -291,9 +292,9 @@ func TestDemoPageBehindAProxy(t *testing.T) {
 	if c.wait(t) != 2 || !strings.Contains(c.stderr.String(), "demo-page: does not work with --proxy-protocol required") {
 		t.Error(c.stderr.String())
 	}
-	set := declareServe(&cli.Settings{})
-	set.balancer.ProxyProtocol = balancer.ProxyProtocolRequired
-	if err := set.check(); err != nil && strings.Contains(err.Error(), "demo-page") { // which nobody has asked for
+	set := settings.Declare(&cli.Settings{})
+	set.Balancer.ProxyProtocol = settings.ProxyProtocolRequired
+	if err := set.Check(); err != nil && strings.Contains(err.Error(), "demo-page") { // which nobody has asked for
 		t.Error(err)
 	}
 }

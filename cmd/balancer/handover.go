@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"path/filepath"
 	"strings"
 
 	"go.uber.org/zap"
@@ -16,26 +14,6 @@ import (
 	"github.com/halleycomet/halley/internal/program/sdnotify"
 	"github.com/halleycomet/halley/internal/program/startup"
 )
-
-// declareHandover binds the setting for taking over listening sockets.
-func declareHandover(s *cli.Settings, set *settings) {
-	s.String(&set.HandoverSocket, "handover-socket", "FILE", "Path of a Unix socket for restarts that refuse no connections. A new "+
-		"balancer with the same path takes over the listening sockets of the running balancer, which then stops. Empty disables "+
-		"handovers.").Created()
-}
-
-// maxSocketPath is the maximum length of a Unix socket's path, less what is appended to it.
-const maxSocketPath = 90
-
-// checkHandover reports a path that is too long for a socket, or is in use.
-func (s *settings) checkHandover(r *cli.Report) {
-	if n := len(s.HandoverSocket); n > maxSocketPath {
-		r.Add("handover-socket", fmt.Errorf("is %d bytes long, more than %d", n, maxSocketPath))
-	}
-	if s.HandoverSocket != "" && filepath.Clean(s.HandoverSocket) == filepath.Clean(s.PortFile) {
-		r.Add("handover-socket", errors.New("is also the port-file"))
-	}
-}
 
 // socketSettings are the address settings whose sockets can be passed on.
 var socketSettings = []string{"listen", "tls-listen", "admin"}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/balancer/settings"
 	"github.com/halleycomet/halley/internal/files"
 	"github.com/halleycomet/halley/internal/logmsg"
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -21,9 +21,6 @@ import (
 // second check, since the file may be incomplete at the first.
 const watchPeriod = time.Second
 
-// logLevelSetting is the only setting outside balancer.Config that can be reloaded.
-const logLevelSetting = "log-level"
-
 // reloader reads the settings again from all sources, at SIGHUP and when the file has changed, and applies
 // those that need no restart. It works in the goroutine that calls run.
 type reloader struct {
@@ -31,10 +28,10 @@ type reloader struct {
 	log          *zap.Logger
 	level        zap.AtomicLevel
 	balancer     *balancer.Balancer
-	readSettings func() (*settings, error)
-	initial      *settings      // the settings at startup
-	sighup       chan os.Signal // SIGHUP
-	file         *files.Watcher // nil: not watched
+	readSettings func() (*settings.Program, error)
+	initial      *settings.Program // the settings at startup
+	sighup       chan os.Signal    // SIGHUP
+	file         *files.Watcher    // nil: not watched
 	total        *prometheus.CounterVec
 	lastOK       prometheus.Gauge
 	lastOKTime   prometheus.Gauge
@@ -51,10 +48,10 @@ type reloader struct {
 func newReloader(p *process, call cli.Call, sighup chan os.Signal) *reloader {
 	r := &reloader{
 		log: p.log, level: p.level, balancer: p.balancer, initial: p.set, sighup: sighup, configuredLevel: *p.set.LogLevel,
-		readSettings: func() (set *settings, err error) {
+		readSettings: func() (set *settings.Program, err error) {
 			err = call.ReloadSettings(func(s *cli.Settings) cli.Action {
-				set = declareServe(s)
-				return cli.Action{Check: set.check}
+				set = settings.Declare(s)
+				return cli.Action{Check: set.Check}
 			})
 			return set, err
 		},
@@ -74,7 +71,7 @@ func newReloader(p *process, call cli.Call, sighup chan os.Signal) *reloader {
 	}
 	r.lastOK.Set(1)
 	r.lastOKTime.SetToCurrentTime()
-	if path := p.set.Source.File(); path != "" && p.set.watch {
+	if path := p.set.Source.File(); path != "" && p.set.WatchConfig {
 		r.file = files.NewWatcher(func([][]byte) error { return r.reload() }, path)
 		r.file.OnChange(func(err error) {
 			if err != nil {
@@ -123,21 +120,18 @@ func (r *reloader) reload() error {
 	if err != nil {
 		return err
 	}
-	applied, restart, err := r.balancer.Reload(next.balancer)
+	applied, restart, err := r.balancer.Reload(balancer.Config{Balancer: next.Balancer})
 	if err != nil {
 		return err
 	}
 	if level := *next.LogLevel; level != r.configuredLevel {
 		r.level.SetLevel(level.Zap())
 		r.configuredLevel = level
-		applied = append(applied, logLevelSetting)
+		applied = append(applied, "log-level")
 	}
-	own, _ := balancer.SettingNames()
-	for _, name := range r.initial.Source.Changed(next.Source) {
-		if name != logLevelSetting && !slices.Contains(own, name) {
-			restart = append(restart, name)
-		}
-	}
+	next.Balancer = r.initial.Balancer // The balancer has compared its own settings, so only the others are left.
+	_, others := r.initial.Source.Changed(next.Source)
+	restart = append(restart, others...)
 	r.needRestart.Store(&restart)
 	result := "unchanged"
 	if len(applied)+len(restart) > 0 {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
-	"github.com/halleycomet/halley/internal/program/startup"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -276,21 +275,6 @@ func TestExampleStarts(t *testing.T) {
 			t.Errorf("listening does not tell of the file: %s", said)
 		}
 	})
-}
-
-// Every setting is in package startup's lists, which keep the names of both programs consistent.
-func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
-	read, listed := program().Variables(), startup.Balancer.Variables()
-	for _, name := range read {
-		if !slices.Contains(listed, name) {
-			t.Errorf("%s is new: see what the comet calls the same thing, and list it in internal/program/startup/names.go", name)
-		}
-	}
-	for _, name := range listed {
-		if !slices.Contains(read, name) {
-			t.Errorf("internal/program/startup/names.go lists %s, which is not read", name)
-		}
-	}
 }
 
 // A reload recognizes aliases: the same value under another name is no change, and a change is logged under the main name.

@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/startup"
 )
 
 // security has the settings for TLS and access control.
@@ -21,7 +22,17 @@ type security struct {
 	cometCA   string
 }
 
-func declareAccess(s *cli.Settings, c *access.Config) {
+func declareTLS(s *cli.Settings, set *settings) {
+	s.Topic("TLS and origins", "")
+	t := &set.security
+	startup.Comet.DeclareCertificate(s, &t.certFiles, &t.keyFiles, "--listen", set.sharesCertificate)
+	startup.Comet.DeclareCometCA(s, &t.cometCA)
+	startup.DeclareOrigins(s, &set.comet.Origins, &set.comet.CORSHeaders)
+}
+
+func declareAccess(s *cli.Settings, t *security) {
+	s.Topic("Tokens and rules", "")
+	c := &t.access
 	*c = access.DefaultConfig()
 	s.String(&c.KeyFile, "jwt-key-file", "FILE", "PEM file with the public keys (RSA, EC, Ed25519) or certificates that verify "+
 		"clients' tokens (JWT). The file is reloaded when it changes. If --jwt-key-file, --jwt-jwks-file or --jwt-secret-file is "+
@@ -42,9 +53,13 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which "+
 		"channels (docs/reference/channel-rules.md). The file is reloaded when it changes. Without rules, every client may use every channel, "+
 		"so tokens, --backend-cookie and --oort require them.")
+	s.String(&t.userClaim, "user-claim", "NAME", "Token claim that names a client's user, such as sub. A message to that user "+
+		"reaches all of the user's sessions, on any comet. If empty, the claim is sub when HALLEY_API_TOKEN, --backend-cookie or "+
+		"--presence-channels is set; otherwise sessions have no user.")
 }
 
 func declareBackend(s *cli.Settings, c *backend.Config) {
+	s.Topic("The backend", "")
 	s.String(&c.URL, "backend-url", "URL", "URL at which the comet calls your backend. Use https, or http in a network that you "+
 		"trust. Rules with ask need this setting.")
 	s.String(&c.Cookie, "backend-cookie", "NAME", "Name of the cookie by which your backend identifies clients that have no token.")

@@ -15,7 +15,6 @@ import (
 
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/program/cli"
-	"github.com/halleycomet/halley/internal/program/startup"
 	"github.com/halleycomet/halley/internal/test/docstest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
@@ -31,7 +30,7 @@ func TestDocsHaveTheSettings(t *testing.T) {
 	s.Table(&b)
 	// The default name differs from machine to machine.
 	table := regexp.MustCompile("(?m)^(\\| `name` \\| NAME \\|)[^|]*").ReplaceAllString(b.String(), "$1 the host name ")
-	docstest.Generated(t, "../../docs/reference/settings.md", "go test ./cmd/comet -run TestDocs -update", docstest.ByTopic(t, table, "Comet: ", guide.Topics), *update)
+	docstest.Generated(t, "../../docs/reference/settings.md", "go test ./cmd/comet -run TestDocs -update", docstest.ByTopic(t, table, "Comet: ", s.Topics()), *update)
 }
 
 // The example is a configuration that is right as it is, and with every key in force.
@@ -51,19 +50,9 @@ func TestExampleIsRight(t *testing.T) {
 	}
 }
 
-// Each setting is in the lists that both programs share, so that they name it alike.
-func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
-	read, listed := program(nil).Variables(), startup.Comet.Variables()
-	for _, name := range read {
-		if !slices.Contains(listed, name) {
-			t.Errorf("%s is new: see what the balancer calls the same thing, and list it in internal/program/startup/names.go", name)
-		}
-	}
-	for _, name := range listed {
-		if !slices.Contains(read, name) {
-			t.Errorf("internal/program/startup/names.go lists %s, which is not read", name)
-		}
-	}
+// The balancer knows which variables are the comet's.
+func TestDocsHaveTheVariables(t *testing.T) {
+	docstest.Variables(t, program(nil), *update)
 }
 
 // A comet ignores the balancer's variables, even if they name missing files.

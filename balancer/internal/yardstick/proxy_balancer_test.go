@@ -4,6 +4,7 @@ import (
 	"net"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/internal/net/testhook"
 )
 
@@ -15,7 +16,7 @@ func startBalancer(w *world, ln net.Listener) {
 		cfg.Keys = balancer.Keys{IP: true}
 	}
 	if w.site.check == checkHealthPage {
-		cfg.Check = balancer.CheckHTTP
+		cfg.Check = healthcheck.HTTP
 		cfg.CheckPath = healthPath
 	}
 	if w.site.checkInterval > 0 {

@@ -10,12 +10,15 @@
 //		return cli.Action{Check: cfg.Validate, Run: func(ctx context.Context, call cli.Call) error { ... }}
 //	}
 //
+// The declaration can also give the default and the range of the setting, and say that it can be reloaded (see [Declared]).
+// [Settings.Topic] groups the declarations that follow it.
+//
 // A setting is read from four sources. The first one that has it wins:
 //
 //	--max-interval 10s            flag
 //	HALLEY_MAX_INTERVAL=10s       environment variable; an empty one counts as unset
 //	max-interval: 10s             YAML file named by --config or HALLEY_CONFIG, if the command has one
-//	                              default: the value of the variable when it was declared
+//	                              default: the value of the variable after its declaration
 //
 // Keys of the file may also be spelled as in CometD: maxInterval for max-interval,
 // ws.idleTimeout for ws-idle-timeout.

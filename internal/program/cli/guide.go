@@ -1,18 +1,13 @@
 package cli
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
-// Guide orders the settings of a command for its help, its example file and the documentation.
+// Guide is what a newcomer sees first in the help of a command with many settings.
 type Guide struct {
 	// Example is a few lines that show how to start the command, for the program's help.
 	Example string
 	// Common are the settings that most users need. The program's help has only these, and other lists begin with them.
 	Common []Common
-	// Topics group all settings but the secrets.
-	Topics []Topic
 }
 
 // Common is a setting with a description that fits on its line.
@@ -21,11 +16,20 @@ type Common struct{ Name, Brief string }
 // Topic is a group of settings.
 type Topic struct {
 	Title string
-	// Page is the page in docs/ that explains them, if there is one.
+	// Page is the page in docs/reference that explains them, if there is one.
 	Page string
-	// Settings are their names, with spaces between them.
-	Settings string
+	// Settings are their names.
+	Settings []string
 }
+
+// Topic begins a topic of the help, the example file and the manual. All settings that are declared from here to the next
+// topic belong to it, in that order, except secrets.
+func (s *Settings) Topic(title, page string) {
+	s.topics = append(s.topics, Topic{Title: title, Page: page})
+}
+
+// Topics returns the topics in the order of their declaration.
+func (s *Settings) Topics() []Topic { return s.topics }
 
 // group is a heading of a list, and the settings below it.
 type group struct {
@@ -52,8 +56,8 @@ func (g Guide) groupSettings(s *Settings) (groups []group, secrets []*Setting) {
 		common = append(common, c.Name)
 	}
 	add("Common settings", common)
-	for _, t := range g.Topics {
-		add(t.Title, strings.Fields(t.Settings))
+	for _, t := range s.topics {
+		add(t.Title, t.Settings)
 	}
 	if len(groups) == 0 {
 		add("Settings", s.Names())

@@ -9,12 +9,13 @@ import (
 func TestGuideOrdersHelpAndExample(t *testing.T) {
 	t.Parallel()
 	cmd := Command{Name: "serve", Declare: func(s *Settings) Action {
-		for _, name := range []string{"stray", "rare", "listen"} {
-			s.String(new(string), name, "X", "Text.")
-		}
+		s.String(new(string), "stray", "X", "Text.")
+		s.Topic("Network", "")
+		s.String(new(string), "rare", "X", "Text.")
+		s.String(new(string), "listen", "X", "Text.")
 		s.Secret(new(string), "key", "Text.")
 		return Action{}
-	}, Guide: Guide{Common: []Common{{"listen", "Where."}}, Topics: []Topic{{Title: "Network", Settings: "rare listen"}}}}
+	}, Guide: Guide{Common: []Common{{"listen", "Where."}}}}
 	p := &Program{Name: "p", Default: "serve", Commands: []Command{cmd}}
 	var brief, full, example strings.Builder
 	p.writeHelp(&brief)

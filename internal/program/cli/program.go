@@ -50,7 +50,7 @@ type Command struct {
 	// Server is set for a command that serves clients, and must not wait for the reader of its log. Its Stderr is a
 	// bounded queue, SIGPIPE does not end it, and it has to call [Call.LogWarnings].
 	Server bool
-	// Guide orders the help of a command with many settings. Others need none.
+	// Guide begins the help of a command with many settings. Others need none.
 	Guide Guide
 	// Declare binds the settings and returns the action. It is also called for the help, so it must
 	// have no other effect.

@@ -186,8 +186,8 @@ func TestReloadSettings(t *testing.T) {
 			if n.least != 7 || strings.Join(n.join, " ") != "b:2 c:3" || c.least != 7 || strings.Join(c.join, " ") != "a:1" {
 				t.Errorf("read %+v, had %+v", n, c)
 			}
-			if got := strings.Join(s.Changed(next), " "); got != "join token" {
-				t.Errorf("changed: %s", got)
+			if reloadable, others := s.Changed(next); strings.Join(reloadable, " ") != "join" || strings.Join(others, " ") != "token" {
+				t.Errorf("changed are %v, and with a restart %v; want join and token", reloadable, others)
 			}
 			rewrite(t, file, "join: [nowhere]\nnonsense: 1\n")
 			if err := call.ReloadSettings(read); len(Mistakes(err)) != 2 || !strings.HasPrefix(Mistakes(err)[0], file+":1: join: ") {

@@ -93,9 +93,10 @@ func (c Call) LogWarnings(log *zap.Logger) {
 type Sister struct {
 	// Name is the name of the program.
 	Name string
-	// Variables are the variables that only the sister reads.
+	// Variables are those of its settings.
 	Variables []string
-	// Secrets are further ones, which cause no warning.
+	// Secrets are those of its secrets. They cause no warning, because a cluster's keys are usually in one file that all
+	// its programs get.
 	Secrets []string
 }
 
@@ -117,7 +118,8 @@ func (p *Program) warnUnusedEnvVars(cmd Command, call Call, warn func(string)) {
 	if len(call.Environ) == 0 {
 		return
 	}
-	known := p.Variables()
+	self := p.AsSister()
+	known := slices.Concat(self.Variables, self.Secrets)
 	expected := slices.Concat(known, composeVariables, p.Sister.Secrets)
 	hasMainSettings := cmd.Name == p.Default || cmd.Name == configCommandName
 	var sisters []string
@@ -139,31 +141,21 @@ func (p *Program) warnUnusedEnvVars(cmd Command, call Call, warn func(string)) {
 	}
 }
 
-// Variables lists all variables that the program reads.
-func (p *Program) Variables() []string {
-	var names []string
+// AsSister describes the program to its sister, with all variables that it reads.
+func (p *Program) AsSister() Sister {
+	self := Sister{Name: p.Name}
 	for _, cmd := range p.allCommands() {
-		for _, name := range cmd.declaredSettings().envVarNames() {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
+		for _, set := range cmd.declaredSettings().list {
+			for _, name := range set.names {
+				switch v := Variable(name); {
+				case set.noEnv, slices.Contains(self.Variables, v), slices.Contains(self.Secrets, v):
+				case set.secret:
+					self.Secrets = append(self.Secrets, v, v+"_FILE", v+"_AUTO_FILE")
+				default:
+					self.Variables = append(self.Variables, v)
+				}
 			}
 		}
 	}
-	return names
-}
-
-func (s *Settings) envVarNames() []string {
-	var names []string
-	for _, set := range s.list {
-		if set.noEnv {
-			continue
-		}
-		for _, name := range set.names {
-			names = append(names, Variable(name))
-			if set.secret {
-				names = append(names, Variable(name)+"_FILE", Variable(name)+"_AUTO_FILE")
-			}
-		}
-	}
-	return names
+	return self
 }

@@ -42,8 +42,8 @@ func meaning(name string) string {
 // One thing has one name in both programs.
 func TestOneThingHasOneName(t *testing.T) {
 	told := make(map[[2]string]bool)
-	for _, b := range slices.Concat(Balancer.settings, Balancer.secrets) {
-		for _, c := range slices.Concat(Comet.settings, Comet.secrets) {
+	for _, b := range namesOnlyOf(Balancer, Comet) {
+		for _, c := range namesOnlyOf(Comet, Balancer) {
 			pair := [2]string{b, c}
 			if about := meaning(b); about == "" || about != meaning(c) {
 				continue
@@ -61,24 +61,17 @@ func TestOneThingHasOneName(t *testing.T) {
 	}
 }
 
-// Each setting stands in one list.
-func TestNamesAreListedOnce(t *testing.T) {
-	var all []string
-	for _, n := range []Names{shared, Balancer, Comet} {
-		all = append(append(all, n.settings...), n.secrets...)
-	}
-	for _, r := range renamed {
-		if !slices.Contains(shared.settings, r.name) {
-			t.Errorf("%s is not shared", r.name)
-		}
-		all = append(all, r.ofComets)
-	}
-	slices.Sort(all)
-	for i := range len(all) - 1 {
-		if all[i] == all[i+1] {
-			t.Errorf("%s is listed twice", all[i])
+// namesOnlyOf returns the names of the settings and secrets that a program has, and the other one lacks.
+func namesOnlyOf(program, other Program) (names []string) {
+	own, theirs := program.Sister(), other.Sister()
+	for _, variable := range slices.Concat(own.Variables, own.Secrets) {
+		isShared := slices.Contains(theirs.Variables, variable) || slices.Contains(theirs.Secrets, variable)
+		namesSecretsFile := slices.Contains(own.Secrets, variable) && strings.HasSuffix(variable, "_FILE")
+		if !isShared && !namesSecretsFile {
+			names = append(names, strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, "HALLEY_")), "_", "-"))
 		}
 	}
+	return names
 }
 
 // A balancer often shares a file of keys with the comets, and must not warn about those.

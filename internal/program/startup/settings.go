@@ -46,7 +46,8 @@ type Settings struct {
 // TLSListen does not have that setting.
 type Usage struct{ Listen, TLSListen, Name, Admin string }
 
-// Declare binds the settings. listen and name are the defaults of --listen and --name.
+// Declare binds the listeners and the name. listen and name are the defaults of --listen and --name. The other shared
+// settings have functions of their own, so that each program can declare them under its own topics.
 func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	set := &Settings{Source: s, Cluster: cluster.DefaultConfig(), Listen: listen, Name: name}
 	set.Cluster.Version = cli.Version()
@@ -54,16 +55,24 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
-	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").HideDefault("node-1")
-	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, the protocol by which balancers and comets find each other. It "+
-		"uses TCP and UDP. Empty disables gossip.")
-	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
-	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
 	set.DeclareAdmin(usage.Admin)
-	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Created()
-	set.LogLevel, set.LogFormat = s.Log(), s.LogFormat()
-	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first key is used to encrypt; any of them may decrypt.")
+	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").HideDefault("node-1")
 	return set
+}
+
+// DeclareOutput binds the port file and the log.
+func (s *Settings) DeclareOutput() {
+	s.Source.String(&s.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Created()
+	s.LogLevel, s.LogFormat = s.Source.Log(), s.Source.LogFormat()
+}
+
+// DeclareGossip binds the membership in the cluster.
+func (s *Settings) DeclareGossip() {
+	s.Source.String(&s.Gossip, "gossip", "ADDR", "Address for gossip, the protocol by which balancers and comets find each other. It "+
+		"uses TCP and UDP. Empty disables gossip.")
+	s.Source.String(&s.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
+	s.Source.List(&s.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
+	s.Source.Keys(&s.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first key is used to encrypt; any of them may decrypt.")
 }
 
 // DeclareAdmin binds the settings of an admin listener with these routes. [Declare] includes them.
@@ -73,36 +82,32 @@ func (s *Settings) DeclareAdmin(routes string) {
 	s.Source.Secret(&s.MetricsToken, "metrics-token", "Bearer token that can read /metrics and nothing else. HALLEY_ADMIN_TOKEN must also be set.")
 }
 
-// Clients points to what both programs can set for their clients.
-type Clients struct {
-	Path                                   *string
-	HasSeveralPaths                        bool
-	Origins, CORSHeaders                   *[]string
-	ReadTimeout, WriteTimeout, IdleTimeout *time.Duration
-	Cookie                                 *bayeux.Cookie
-}
+// PathUsage is the help of --path.
+const PathUsage = "URL path of the Bayeux endpoint. Requests for paths below it also count as Bayeux requests."
 
-// Declare binds the settings.
-func (c Clients) Declare(s *cli.Settings) {
-	const pathUsage = "URL path of the Bayeux endpoint. Requests for paths below it also count as Bayeux requests."
-	if c.HasSeveralPaths {
-		s.JoinedList(c.Path, "path", "PATH", pathUsage+" Of several endpoints, the first decides whether a server is healthy.")
-	} else {
-		s.String(c.Path, "path", "PATH", pathUsage)
-	}
-	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example. The value * "+
+// DeclareOrigins binds the settings for web pages of other origins.
+func DeclareOrigins(s *cli.Settings, allowed, headers *[]string) (origins, corsHeaders cli.Declared[[]string]) {
+	origins = s.List(allowed, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example. The value * "+
 		"allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. "+
 		"If empty, only pages from the same host are allowed. Halley's comets refuse other origins. The balancer uses the list "+
 		"for the CORS headers of its own responses, and to refuse JSONP from other origins. Use the same list for balancers and "+
 		"comets.")
-	s.List(c.CORSHeaders, "cors-headers", "HEADER", "Request headers that pages of other origins may send in addition to those of Bayeux clients, such as traceparent,baggage; * allows any. Use the same list for balancers and comets.")
-	s.Duration(c.ReadTimeout, "read-timeout", "How long it may take to receive the header of a request and, under --path, its body.")
-	s.Duration(c.WriteTimeout, "write-timeout", "Close the connection of a client that has stopped reading for this long.")
-	s.Duration(c.IdleTimeout, "idle-timeout", "Close a client connection that has been idle between requests for this long.")
-	declareCookie(s, c.Cookie)
+	corsHeaders = s.List(headers, "cors-headers", "HEADER", "Request headers that pages of other origins may send in addition to those of Bayeux clients, such as traceparent,baggage; * allows any. Use the same list for balancers and comets.")
+	return origins, corsHeaders
 }
 
-func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
+// DeclareTimeouts binds the timeouts of clients' connections.
+func DeclareTimeouts(s *cli.Settings, readTimeout, writeTimeout, idleTimeout *time.Duration) (read, write, idle cli.Declared[time.Duration]) {
+	read = s.Duration(readTimeout, "read-timeout", "How long it may take to receive the header of a request and, under --path, its body.")
+	write = s.Duration(writeTimeout, "write-timeout", "Close the connection of a client that has stopped reading for this long.")
+	idle = s.Duration(idleTimeout, "idle-timeout", "Close a client connection that has been idle between requests for this long.")
+	return read, write, idle
+}
+
+// DeclareCookie binds the browser cookie, as a topic of its own, and returns the names of its settings.
+func DeclareCookie(s *cli.Settings, c *bayeux.Cookie) []string {
+	s.Topic("The browser cookie", "")
+	first := len(s.Names())
 	s.String(&c.Name, "browser-cookie-name", "NAME", "Name of the browser cookie, which identifies a browser and keeps it on its server.")
 	s.String(&c.Domain, "browser-cookie-domain", "DOMAIN", "Domain of the cookie. If empty, the cookie is sent only to the host that set it.")
 	s.String(&c.Path, "browser-cookie-path", "PATH", "Path of the cookie. Browsers send it with requests below this path.")
@@ -113,6 +118,7 @@ func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
 	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None",
 		"SameSite attribute of the cookie. By default it is omitted, but a page on another site gets the cookie over HTTPS as None, Secure and Partitioned.")
 	s.Bool(&c.Partitioned, "browser-cookie-partitioned", "Keep a separate cookie for each site that embeds the page (Partitioned).")
+	return s.Names()[first:]
 }
 
 // Gossips reports whether this node takes part in gossip.

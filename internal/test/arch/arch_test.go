@@ -22,7 +22,8 @@ var httpLibraries = []string{"github.com/valyala/fasthttp", "net/http"}
 
 var rules = []rule{
 	{name: "the balancer does not know the comet", in: []string{"balancer"}, imports: []string{"comet", "cluster/oort"}},
-	{name: "the comet does not know the balancer", in: []string{"comet"}, imports: []string{"balancer"}},
+	{name: "the comet does not know the balancer", in: []string{"comet", "cmd/comet", "internal"}, imports: []string{"balancer"}},
+	{name: "the balancer's parts get their settings from the balancer", in: []string{"balancer/internal"}, imports: []string{"balancer/settings"}},
 	{
 		name:    "only the node joins the comet and the cluster",
 		in:      []string{"comet"},
@@ -35,6 +36,7 @@ var rules = []rule{
 	{
 		name:    "libraries read no flags, variables or settings files",
 		in:      []string{"balancer", "comet", "cluster", "bayeux"},
+		except:  []string{"balancer/settings"},
 		imports: []string{"internal/program/cli", "internal/program/startup", "github.com/spf13/pflag"},
 	},
 	{
@@ -122,6 +124,11 @@ func TestRules(t *testing.T) {
 		{"bayeux/client", "comet", true},
 		{"comet/access", "internal/program/cli", true},
 		{"cmd/comet", "internal/program/cli", false},
+		{"balancer/settings", "internal/program/cli", false},
+		{"balancer", "internal/program/cli", true},
+		{"balancer/internal/fleet", "balancer/settings", true},
+		{"cmd/comet", "balancer/settings", true},
+		{"internal/program/startup", "balancer/settings", true},
 		{"internal/program/startup", "github.com/hashicorp/memberlist", true},
 		{"cluster", "github.com/hashicorp/memberlist", false},
 		{"internal/crowd", "github.com/fasthttp/websocket", true},

@@ -2,6 +2,7 @@
 package docstest
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -28,7 +29,7 @@ func ByTopic(tb testing.TB, table, prefix string, topics []cli.Topic) string {
 			title = "[" + title + "](" + topic.Page + ")"
 		}
 		fmt.Fprintf(&b, "\n### %s\n\n%s", title, head)
-		for name := range strings.FieldsSeq(topic.Settings) {
+		for _, name := range topic.Settings {
 			i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "| `"+name+"` |") })
 			if i < 0 {
 				tb.Fatalf("%q in the list of topics is no setting, or stands there twice", name)
@@ -38,7 +39,7 @@ func ByTopic(tb testing.TB, table, prefix string, topics []cli.Topic) string {
 		}
 	}
 	if rest := strings.Join(lines, ""); rest != "" {
-		tb.Fatalf("settings without a topic in guide.go:\n%s", rest)
+		tb.Fatalf("settings that are declared before the first topic:\n%s", rest)
 	}
 	return b.String() + "\n"
 }
@@ -63,6 +64,29 @@ func Generated(tb testing.TB, path, command, want string, update bool) {
 		}
 	default:
 		tb.Errorf("%s differs from the program. Run %s", path, command)
+	}
+}
+
+// Variables checks the file from which the other program knows the variables of p. With update, it writes that file instead.
+// It must run in the folder of the program.
+func Variables(tb testing.TB, p *cli.Program, update bool) {
+	tb.Helper()
+	self := p.AsSister()
+	slices.Sort(self.Variables)
+	slices.Sort(self.Secrets)
+	want, err := json.MarshalIndent(self, "", "  ")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	want = append(want, '\n')
+	path := "../../internal/program/startup/variables/" + p.Name + ".json"
+	if update {
+		if err := os.WriteFile(path, want, 0o600); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	if have, err := os.ReadFile(path); string(have) != string(want) {
+		tb.Errorf("%s differs from the program (%v). Run go test ./cmd/%s -run TestDocs -update", path, err, p.Name)
 	}
 }
 
