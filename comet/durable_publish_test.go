@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -181,5 +182,15 @@ func TestPollIsAnsweredWhileItsClientWaitsForTheStore(t *testing.T) {
 		w.pass(100 * time.Millisecond)
 		w.equal("the messages", u.got, want)
 		w.pass(time.Second)
+	})
+}
+
+func TestDurableChannelStoresNoCredential(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		w.plainUser().join(w.comet(), socket).send(`{"channel":"/d/x","clientId":"%","data":9,"ext":{"csrf":"sesame","binary":{}}}`)
+		w.settle()
+		stored := string(w.log.Records()[0].Message)
+		w.equal("whether the store has the mark of a binary message", strings.Contains(stored, "binary"), "true")
+		w.equal("whether the store has the credential", strings.Contains(stored, "sesame"), "false")
 	})
 }

@@ -1,11 +1,15 @@
 package comet
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"unicode/utf8"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -267,4 +271,37 @@ func TestAuthorizerOfAServiceGuardsNoPattern(t *testing.T) {
 		f.channel("/service/admin").AddAuthorizer(GrantTo(0))
 		mustHold(t, f.post(f.connected(), `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/**"}]`), `"successful":true`)
 	})
+}
+
+func TestRunWarnsOfAPolicyThatPreventsMoves(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		policy       SecurityPolicy
+		isInCluster  bool
+		wantWarnings int
+	}{
+		"a policy that cannot save a login": {strict{}, true, 1},
+		"a policy that can":                 {extendingPolicy{}, true, 0},
+		"no cluster":                        {strict{}, false, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				core, logs := observer.New(zap.WarnLevel)
+				srv := newServer(t, func(cfg *Config) { cfg.Log = zap.New(core) })
+				srv.SetPolicy(c.policy)
+				if c.isInCluster {
+					srv.mover = &mover{srv: srv}
+				}
+				ended, cancel := context.WithCancel(t.Context())
+				cancel()
+				if err := srv.Run(ended); err != nil {
+					t.Fatal(err)
+				}
+				if got := logs.FilterMessageSnippet("sessions will not move").Len(); got != c.wantWarnings {
+					t.Errorf("got %d warnings, want %d", got, c.wantWarnings)
+				}
+			})
+		})
+	}
 }

@@ -2,6 +2,7 @@ package comet
 
 import (
 	"errors"
+	"net/http"
 	"testing"
 	"testing/synctest"
 
@@ -21,5 +22,17 @@ func TestRunsOnce(t *testing.T) {
 			t.Errorf("Serve after Serve: %v", err)
 		}
 		f.request("POST", "/cometd", "[]")
+	})
+}
+
+func TestEmbeddedCometIsReadyUntilItDrains(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		ready := f.request(http.MethodGet, "/cometd/readyz", "")
+		mustBe(t, ready.body, "ready\n")
+		mustBe(t, string(ready.header.Peek("Cache-Control")), "no-store")
+		f.Drain(t.Context())
+		mustBe(t, f.request(http.MethodGet, "/cometd/readyz", "").body, "not ready\n")
 	})
 }

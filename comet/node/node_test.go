@@ -3,17 +3,24 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -198,6 +205,76 @@ func TestFailedTaskEndsTheNode(t *testing.T) {
 		go func() { ended <- n.Run(testenv.Context(t)) }()
 		if err := testenv.Receive(t, patience, "Run returns", ended); err == nil || err.Error() != "own: broken" {
 			t.Errorf("Run returned %v", err)
+		}
+	})
+}
+
+func TestMountedNodeHasTheAPIOnlyWithAToken(t *testing.T) {
+	t.Parallel()
+	token := strings.Repeat("t", 32)
+	for configured, want := range map[string]int{"": http.StatusNotFound, token: http.StatusOK} {
+		n, err := node.New(node.Config{URL: local, APIToken: configured})
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		mux.Handle(api.Prefix, n.Server())
+		request, answer := httptest.NewRequest(http.MethodGet, api.Prefix+"users/a%2Fb", nil), httptest.NewRecorder()
+		request.Header.Set("Authorization", "Bearer "+token)
+		mux.ServeHTTP(answer, request)
+		if answer.Code != want || (n.API() == nil) != (configured == "") {
+			t.Errorf("with the token %q: %d %s", configured, answer.Code, answer.Body)
+		}
+	}
+	if _, err := node.New(node.Config{URL: local, APIToken: "short"}); err == nil {
+		t.Error("a short token is accepted")
+	}
+}
+
+func withRooms(c *node.Config) { c.PresenceChannels = []string{"/rooms/*"} }
+
+func TestTheBackendSaysWhoMayWatch(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, withRooms)
+		ann := a.login(hello)
+		a.post(ann.subscribe("/rooms/1"), succeeded)
+		a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
+		for _, answer := range []int{403, 500, 200} {
+			for _, handshake := range []string{hello, fayeHello} {
+				a.answers(200, isAnn, 0)
+				watcher := a.login(handshake)
+				a.answers(answer, isAnn, 0)
+				got := a.post(watcher.subscribe("/presence/rooms/1"))
+				a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
+				a.answers(200, isAnn, 0)
+				got += a.post(watcher.connect())
+				if answer == 500 {
+					a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
+				}
+				if strings.Contains(got, `"users":`) != (answer == 200) || strings.Contains(got, `"reconnect":"handshake"`) != (answer == 500) {
+					a.t.Errorf("%s, after the status %d: %s", handshake, answer, got)
+				}
+			}
+		}
+	})
+}
+
+func TestPresenceTakesUsersFromTokens(t *testing.T) {
+	key, secret := filepath.Join(t.TempDir(), "key"), []byte(strings.Repeat("k", 32))
+	if err := os.WriteFile(key, secret, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		a := newApplication(t, func(c *node.Config) {
+			withRooms(c)
+			c.Backend, c.Access.RulesFile, c.Access.SecretFile = backend.Config{}, testenv.OpenRules(t), key
+		})
+		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(secret)
+		a.post(fmt.Sprintf(`{"channel":"/meta/handshake","ext":{"token":%q}}`, token), succeeded)
+		if n := len(a.node.Seti().Sessions("ann")); n != 1 {
+			a.t.Errorf("ann has %d sessions", n)
 		}
 	})
 }

@@ -115,3 +115,41 @@ type Store interface {
 	// returns the result.
 	Declare(ctx context.Context, patterns []string) (Coverage, error)
 }
+
+// Entry is a record to append, with its idempotency key.
+type Entry struct {
+	Key    string
+	Record Record
+}
+
+// Batcher is a [Store] that can write several records together.
+type Batcher interface {
+	Store
+
+	// AppendBatch is like Append for the first entries, in their order. It takes as many as suits it, and at least one.
+	// It returns the positions of those that are safe.
+	//
+	// An error is that of the next entry. Unless it is [ErrRefused], inDoubt further entries after that one may have been
+	// kept too. The rest were not tried.
+	AppendBatch(ctx context.Context, entries []Entry) (positions []uint64, inDoubt int, err error)
+}
+
+// Ranged is a [Store] that can end a search early. Comets read backwards by reading ever earlier ranges forwards. That works
+// with any store, but without this method each read may search on to the end of the log.
+type Ranged interface {
+	Store
+
+	// ReadRange is Read for a log that ends at the position upTo, though the page may reach further. Both ends may be
+	// positions that were never issued.
+	ReadRange(ctx context.Context, q Query, upTo uint64) (Page, error)
+}
+
+// Shared is a [Store] that comets with different settings can use together. Comets then do not call Declare, which lets
+// the last one to start decide for all. With any other store, they cannot note that a message was not kept.
+type Shared interface {
+	Store
+
+	// AmendCoverage replaces the stored [Coverage] by the result of amend, and returns that. It may call amend several
+	// times. Of two changes at the same moment, one may be lost. Without a change, it is as cheap as Span.
+	AmendCoverage(ctx context.Context, amend func(Coverage, Span) Coverage) (Coverage, error)
+}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -184,4 +186,38 @@ func (s *Seti) describeSession(session *comet.Session) SessionInfo {
 		info.Refusals = append(info.Refusals, Refusal{r.Time.UTC(), string(r.Operation), r.Channel, string(r.Error)})
 	}
 	return info
+}
+
+// disconnects remembers when users were last disconnected. It goes by a short hash, so it is bounded and need not
+// forget. Two users with the same hash cost at worst a second handshake.
+type disconnects struct {
+	mu   sync.Mutex // a leaf
+	last map[uint16]time.Time
+}
+
+func hashUser(user string) uint16 { return uint16(crc32.ChecksumIEEE([]byte(user))) }
+
+func (d *disconnects) record(user string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last == nil {
+		d.last = make(map[uint16]time.Time)
+	}
+	d.last[hashUser(user)] = time.Now()
+}
+
+// DisconnectedDuring reports whether [Seti.Disconnect], on any comet, has named the user since the credentials of a
+// handshake were sent. They may have been revoked, so the client has to show them again. Rarely, it is true without cause.
+func (s *Seti) DisconnectedDuring(user string, handshake *comet.Message) bool {
+	if _, current := handshake.HeadersSent(); !current {
+		return s.DisconnectedSince(user, handshake.Arrived()) // or no handshake on its WebSocket would ever succeed
+	}
+	return s.DisconnectedSince(user, handshake.HeadersNotBefore())
+}
+
+// DisconnectedSince is [Seti.DisconnectedDuring] for credentials that were sent at a given time.
+func (s *Seti) DisconnectedSince(user string, sent time.Time) bool {
+	s.disconnects.mu.Lock()
+	defer s.disconnects.mu.Unlock()
+	return user != "" && s.disconnects.last[hashUser(user)].After(sent)
 }

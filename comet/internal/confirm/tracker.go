@@ -2,6 +2,54 @@ package confirm
 
 import "time"
 
+// state says what is known about the messages that a client was sent.
+type state uint8
+
+const (
+	// confirmed means that the client has all of them.
+	confirmed state = iota
+	// unasked means that no connect reply has followed the last one.
+	unasked
+	// asked means that a connect reply has followed them all, so the next connect confirms them.
+	asked
+	// interrupted means that some were unconfirmed at a failure which may have been planned. That is settled when the client returns.
+	interrupted
+	// lost means that some were unconfirmed at a failure. It is final.
+	lost
+)
+
+// event is what happens to a session's messages, or to their connection.
+type event uint8
+
+const (
+	eventSent        event = iota // a message has left
+	eventReplied                  // a connect reply has left behind all messages
+	eventConnected                // the connect after that reply has come
+	eventVouched                  // the connection has ended, and somebody else answers for its messages
+	eventInterrupted              // the connection has failed, perhaps in a planned restart
+	eventFailed                   // the connection has failed otherwise, or nothing excuses the interruption
+	eventExcused                  // a balancer's stop explains the interruption
+	eventKept                     // the client's own connection has outlasted the interruption
+)
+
+// after returns the state that follows an event. It has all changes of state.
+func (s state) after(e event) state {
+	isOpen := s == unasked || s == asked
+	switch {
+	case e == eventSent && (s == confirmed || s == asked), e == eventKept && s == interrupted:
+		return unasked
+	case e == eventReplied && s == unasked:
+		return asked
+	case e == eventConnected && s == asked, e == eventVouched && isOpen, e == eventExcused && s == interrupted:
+		return confirmed
+	case e == eventInterrupted && isOpen:
+		return interrupted
+	case e == eventFailed && s != confirmed:
+		return lost
+	}
+	return s
+}
+
 const (
 	// stopWindow is how long a client may take to run into a balancer's stop, or to return from it.
 	stopWindow = 15 * time.Second
@@ -123,4 +171,51 @@ func (t *Tracker) Connected(c Connect, stop time.Time) bool {
 		t.poll = t.poll.after(t.client, c)
 	}
 	return t.state != lost
+}
+
+// Saved is the form in which a [Tracker] travels to another comet. A tracker that is lost must not travel.
+type Saved struct {
+	// IsInterrupted says that the session has left a WebSocket with a message unconfirmed.
+	IsInterrupted bool `json:"isInterrupted,omitempty"`
+	// LastPoll is set for a polling client.
+	LastPoll *SavedPoll `json:"lastPoll,omitempty"`
+}
+
+// SavedPoll lets the new comet see from the client's next connect that the old comet's last response was lost.
+type SavedPoll struct {
+	ID            int64
+	LetsPollsWait bool
+	SinceLosables *time.Duration // nil if that response had no message to lose
+}
+
+// Save is called when the session has no WebSocket.
+func (t *Tracker) Save() (saved Saved) {
+	if t == nil {
+		return saved
+	}
+	saved.IsInterrupted = t.state == interrupted
+	if p := t.poll; p != (poll{}) {
+		saved.LastPoll = &SavedPoll{ID: p.id, LetsPollsWait: p.letsWait}
+		if !p.respondedAt.IsZero() {
+			saved.LastPoll.SinceLosables = new(time.Since(p.respondedAt))
+		}
+	}
+	return saved
+}
+
+// Restore continues from what another comet has saved.
+func (t *Tracker) Restore(saved Saved) {
+	if t == nil {
+		return
+	}
+	t.hasPushed = true
+	if p := saved.LastPoll; p != nil {
+		t.poll = poll{id: p.ID, letsWait: p.LetsPollsWait}
+		if p.SinceLosables != nil {
+			t.state, t.poll.respondedAt = asked, time.Now().Add(-*p.SinceLosables)
+		}
+	}
+	if saved.IsInterrupted {
+		t.state = interrupted
+	}
 }

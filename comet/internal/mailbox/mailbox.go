@@ -12,7 +12,10 @@
 // as confirmed.
 package mailbox
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // List is a slice of messages that can add up their sizes, in one indirect call for all of them.
 type List[M any] interface {
@@ -32,7 +35,7 @@ type Mailbox[M comparable, L List[M]] struct {
 	released int // items[written:released] may leave
 	ledger   *ledger
 
-	unreported int // see meter.go
+	unreported int // see Unreported
 
 	reply   M // if not zero, it goes to the next writer ahead of items[replyAt]
 	replyAt int32
@@ -235,4 +238,88 @@ func deleteRange[S ~[]E, E any](s S, i, j int) S {
 		return s[:0]
 	}
 	return slices.Delete(s, i, j)
+}
+
+// Mailboxes share their messages, so the memory of all mailboxes is less than the sum of their sizes. To measure it, a
+// metered mailbox holds a reference to each of its messages, and adds up what taking and dropping references has changed.
+
+// Metered reports whether the mailbox holds references to its messages.
+func (b *Mailbox[M, L]) Metered() bool { return b.metered }
+
+// SetMetered takes or drops the references to all messages. A metered mailbox does the same for each message that it
+// gains or loses.
+func (b *Mailbox[M, L]) SetMetered(metered bool) {
+	if metered == b.metered {
+		return
+	}
+	b.unref(b.items)
+	b.metered = metered
+	b.ref(b.items)
+}
+
+// Unreported returns by how many bytes the mailbox has changed the memory in use since the last call of MarkReported.
+func (b *Mailbox[M, L]) Unreported() int { return b.unreported }
+
+// MarkReported sets Unreported to zero.
+func (b *Mailbox[M, L]) MarkReported() { b.unreported = 0 }
+
+func (b *Mailbox[M, L]) ref(messages L) {
+	if b.metered {
+		b.unreported += messages.Ref()
+	}
+}
+
+func (b *Mailbox[M, L]) unref(messages L) {
+	if b.metered {
+		b.unreported -= messages.Unref()
+	}
+}
+
+// Progress is how far the messages of a mailbox have come. With them and the rule, it is all that a mailbox without a
+// connection has.
+type Progress struct {
+	Written, Released int
+	Suspended         bool
+	Batches           []int64
+	Sent, Received    int64
+}
+
+// Progress returns the progress. No writer may have a lease.
+func (b *Mailbox[M, L]) Progress() Progress {
+	p := Progress{Written: b.written, Released: b.released, Suspended: b.flow != flowing}
+	if l := b.ledger; l != nil {
+		p.Batches = slices.Clone(l.batches)
+		p.Sent = l.sent
+		p.Received = l.received
+	}
+	return p
+}
+
+// KeepFlowing is for a receiver that has not lost its connection after all, so that nothing is resent. It is for ByCount.
+func (b *Mailbox[M, L]) KeepFlowing() { b.flow = flowing }
+
+// Continue makes b go on where another mailbox with the same rule has stopped. The messages of that one go before those of
+// b, none of which may have been released. After an error, nothing has changed.
+func (b *Mailbox[M, L]) Continue(messages L, p Progress) error {
+	if b.released > 0 || p.Written < 0 || p.Written > len(messages) || p.Released > len(messages) {
+		return errors.New("the progress does not fit the messages")
+	}
+	next := *b
+	next.items = slices.Concat(messages, b.items)
+	next.bytes += messages.Bytes()
+	next.written = p.Written
+	next.released = p.Released
+	if b.rule != AtOnce {
+		next.ledger = &ledger{bytes: messages[:p.Written].Bytes(), batches: p.Batches, sent: p.Sent, received: p.Received}
+	}
+	if p.Suspended && b.rule == ByCount {
+		next.flow = suspended
+	}
+	if err := next.Check(); err != nil {
+		return err
+	}
+	*b = next
+	b.ref(messages)
+	b.Flush()
+	return nil
 }

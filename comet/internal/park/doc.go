@@ -22,7 +22,7 @@
 // or busy; shutdown).
 //
 // Connections are parked only on Linux, and only once the Poller runs; otherwise handlers wait in their
-// goroutines. A TLS connection (tls.go) keeps a goroutine until its handshake is complete, and then
+// goroutines. A TLS connection (conn.go) keeps a goroutine until its handshake is complete, and then
 // behaves like any other. Data that TLS has buffered beyond a held request is fetched before parking
 // (Conn.bufferPipelined). A partial record wakes a worker, which finds nothing to read and parks the connection
 // again.

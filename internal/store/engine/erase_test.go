@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -180,5 +182,37 @@ func TestLeaderStepsDownBeforeItStopsForAnErasure(t *testing.T) {
 	err := e.handOver(t.Context(), instance{server: e.serving.Load(), conn: apiOf(t, e).Conn()}, defaultLog.Stream)
 	if err != nil || leader() == former {
 		t.Errorf("got %v and the leader %d, want another one than %d", err, leader(), former)
+	}
+}
+
+// A later start of the server may follow a full disk, on which only expiry makes room.
+func TestOnlyTheFirstStartLiftsTheLimitOnAge(t *testing.T) {
+	t.Parallel()
+	for hasServed, want := range map[bool]time.Duration{false: 0, true: time.Hour} {
+		cfg, stream := Config{Dir: t.TempDir()}, defaultLog.NewStream(101)
+		e, stop := mustStart(t, cfg)
+		stream.Replicas, stream.MaxAge = 1, time.Hour
+		if _, err := apiOf(t, e).CreateStream(t.Context(), stream); err != nil {
+			t.Fatal(err)
+		}
+		stop()
+
+		e, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.hasServed = hasServed
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = e.Run(ctx) })
+		t.Cleanup(func() { cancel(); running.Wait() })
+		testenv.Until(t, storetest.Patience, "the engine serves", func() bool { return e.serving.Load() != nil })
+		log, err := apiOf(t, e).Stream(t.Context(), stream.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := log.CachedInfo().Config.MaxAge; got != want {
+			t.Errorf("got the limit %v at a start after another (%t), want %v", got, hasServed, want)
+		}
 	}
 }

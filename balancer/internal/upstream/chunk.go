@@ -1,9 +1,11 @@
 package upstream
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"math"
+	"strconv"
 	"strings"
 
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -156,4 +158,69 @@ func (d *chunkDecoder) endTrailers() error {
 			d.trailers = appendHeader(d.trailers, name, value)
 		}
 	}
+}
+
+// ChunkReader reads the content of a chunked body. It waits only if none has arrived.
+type ChunkReader struct {
+	src     *bufio.Reader
+	decoder chunkDecoder
+	err     error // Once it is set, every Read returns it.
+}
+
+// NewChunkReader returns a reader of the body at the start of src.
+func NewChunkReader(src *bufio.Reader) *ChunkReader { return &ChunkReader{src: src} }
+
+// Await waits until more of the body has arrived, or Read would fail. So the caller needs no buffer meanwhile.
+func (r *ChunkReader) Await() {
+	if r.err != nil {
+		return
+	}
+	if _, r.err = r.src.Peek(1); errors.Is(r.err, io.EOF) {
+		r.err = io.ErrUnexpectedEOF
+	}
+}
+
+// Read returns io.EOF only at the end of a whole body, and together with the last content if both have arrived.
+func (r *ChunkReader) Read(p []byte) (int, error) {
+	content := p[:0]
+	for len(content) == 0 && len(p) > 0 && r.err == nil {
+		if r.Await(); r.err != nil {
+			break
+		}
+		arrived, _ := r.src.Peek(min(r.src.Buffered(), len(p))) // These bytes are in the buffer, so neither call fails.
+		var used int
+		content, used, r.err = r.decoder.decode(content, arrived)
+		_, _ = r.src.Discard(used)
+	}
+	return len(content), r.err
+}
+
+// Trailers returns the lines of the trailers that may be passed on, once Read has returned io.EOF.
+func (r *ChunkReader) Trailers() []byte { return r.decoder.trailers }
+
+// A chunk is framed where its content lies, so that it takes one write and no copy.
+const (
+	// ChunkHead is the room that FrameChunk needs before the content.
+	ChunkHead = len("ffffffff\r\n")
+	// ChunkTail is the room behind the content that is enough to end the chunk, and a body without trailers.
+	ChunkTail = len("\r\n0\r\n\r\n")
+)
+
+const lineEnd = "\r\n"
+
+// FrameChunk makes a chunk of the content in p[ChunkHead:]. Without content it returns nothing, because an empty chunk would end the body.
+func FrameChunk(p []byte) []byte {
+	if len(p) == ChunkHead {
+		return p[:0]
+	}
+	var room [ChunkHead]byte
+	size := append(strconv.AppendInt(room[:0], int64(len(p)-ChunkHead), 16), lineEnd...)
+	p = p[ChunkHead-len(size):]
+	copy(p, size)
+	return append(p, lineEnd...)
+}
+
+// AppendLastChunk ends a chunked body.
+func AppendLastChunk(p, trailers []byte) []byte {
+	return append(append(append(p, "0\r\n"...), trailers...), lineEnd...)
 }
