@@ -1,4 +1,5 @@
-// Package arch tests the few rules of ARCHITECTURE.md about what must never import what, and that our dependencies work for importers.
+// Package arch tests the few rules of ARCHITECTURE.md about what must never import what, that the files and tests which it names exist,
+// and that our dependencies work for importers.
 package arch
 
 import (
