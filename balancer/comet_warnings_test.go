@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
@@ -210,6 +211,24 @@ func TestStatusNamesAServerThatIsSpared(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got := s.servers[0].status().Warnings; len(got) != 1 || !strings.Contains(got[0], "not marked down") {
 			t.Errorf("got the warnings %q, want one that it is not marked down", got)
+		}
+	})
+}
+
+func TestFindingAgreesWithTheWarningAboutRefusedChecks(t *testing.T) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		b, _ := inFrontOf(t, DefaultConfig(), func(w http.ResponseWriter, r *http.Request) {
+			if r.UserAgent() == endpoint.CheckAgent {
+				w.WriteHeader(http.StatusBadRequest)
+			}
+			io.WriteString(w, "a page")
+		})
+		time.Sleep(3 * time.Second)
+		b.get("/")
+		time.Sleep(3 * time.Second)
+		if got := fmt.Sprint(b.Comets()[0]); !strings.Contains(got, "has served users") || !strings.Contains(got, "It serves application requests") {
+			t.Errorf("got %s, want a warning and a finding that both mention its users", got)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -134,4 +135,22 @@ func TestWaitFailsIfTheDrainIsStillPausedAtDrainTime(t *testing.T) {
 			t.Errorf("the status does not show the pause:\n%s", out)
 		}
 	})
+}
+
+func TestPollsThatComeAndGoAreNoProgress(t *testing.T) {
+	t.Parallel()
+	steps := []balancer.DrainProgress{{Polls: 8}, {Polls: 7}, {Polls: 8}, {Polls: 7}, {Polls: 7, Moved: 1}, {Polls: 8, Moved: 1}, {Moved: 1, Done: true}}
+	for keep, printed := range map[bool][]int{false: {0, 4, 6}, true: {0, 1, 4, 6}} {
+		var got, want strings.Builder
+		printer := progressPrinter{w: &got, keepsClients: keep}
+		for _, p := range steps {
+			printer.print(p)
+		}
+		for _, i := range printed {
+			want.WriteString(formatProgress(steps[i]) + "\n")
+		}
+		if got.String() != want.String() {
+			t.Errorf("with keep=%v, got\n%swant\n%s", keep, &got, &want)
+		}
+	}
 }

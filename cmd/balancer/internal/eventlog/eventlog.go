@@ -2,7 +2,7 @@
 // happened lately. It has no goroutine; one mutex guards the lines.
 //
 // The balancer logs several lines about one change, such as the restart of a server. [Events] joins those lines
-// (events.go), and words each change as sentences (sentences.go, fields.go and why.go).
+// (events.go), and words each change as sentences (sentences.go and fields.go).
 package eventlog
 
 import (
