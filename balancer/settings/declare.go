@@ -81,12 +81,12 @@ func declareRouting(s *cli.Settings, p *Program) {
 	b, r := &p.Balancer, &p.Balancer.Routing
 	s.Words(&p.keys, "keys", "KEY", allKeys, "What the balancer uses to keep a client on its server: any of client-id (the Bayeux clientId), cookie "+
 		"and ip (the client IP).").Default(allKeys).Reloadable()
-	cli.Enum(s, &b.Place, "place", []fleet.Place{fleet.PlaceAuto, fleet.PlaceLoad, fleet.PlaceIP}, "How to choose the server for a new session or a "+
-		"new browser, unless a login already ties the user to a server. With auto, new browsers are routed by client IP, and those of a very busy "+
-		"address overflow to other servers. Handshakes over HTTP are sent to the less loaded of two random servers, but Faye's handshakes are routed "+
-		"by client IP. WebSockets without a cookie are sent to a less loaded server only if all servers use gossip or --learn-sessions is set. The "+
-		"value load works like auto, but also picks a less loaded server for new browsers, for Faye, and for handshakes that have only the "+
-		"application's cookies. With ip, everything is routed by client IP.").Default(fleet.PlaceAuto).Reloadable()
+	cli.Enum(s, &b.Place, "place", []fleet.Place{fleet.PlaceAuto, fleet.PlaceLoad, fleet.PlaceIP}, "How to choose the server for a new client: by "+
+		"load (the less loaded of two random servers, similar to leastconn) or by a hash of the client IP. A user who is logged in at a server stays "+
+		"there. With auto, Bayeux handshakes go by load, while a browser's first page and Faye's clients go by IP; only the browsers of a very busy IP are "+
+		"spread over several servers. With load, those go by load too, which helps if one office fills a server. With ip, everything goes by IP, which "+
+		"you need if logins are in URLs. A WebSocket without a cookie can go by load only if all servers use gossip or --learn-sessions is set.").
+		Default(fleet.PlaceAuto).Reloadable()
 	s.Int(&r.IPPrefix4, "ip-prefix4", "BITS", "How many leading bits of an IPv4 address identify a client for routing and for "+
 		"--handshake-rate-prefix.").Default(32).Check(cli.Between(1, 32)).Reloadable()
 	// IPv6 hosts take a new address within their /64 at least daily.
@@ -119,8 +119,9 @@ func declareHealthChecks(s *cli.Settings, b *Balancer) {
 		Default(250 * time.Millisecond).Check(cli.Positive).Reloadable()
 	// The default allows for a Java server in a full garbage collection, which is slow, but not dead.
 	s.Duration(&b.CheckTimeout, "check-timeout", "Timeout for a health check.").Default(2 * time.Second).Check(cli.Positive).Reloadable()
-	s.Int(&b.Fall, "fall", "CHECKS", "How many health checks in a row must fail before a server is marked down, provided that another server can do "+
-		"its work. A server that still responds must also have failed for 5 s, or for 3 s if its users get errors too.").
+	s.Int(&b.Fall, "fall", "CHECKS", "How many health checks in a row must fail before a server is marked down. That ends its sessions, so the "+
+		"balancer also waits until another server that can replace it does better at the same time. If the checks get errors rather than no response, "+
+		"they must also have failed for 5 s, or for 3 s if users get errors too. A server that refuses connections is marked down at once.").
 		Default(2).Check(cli.Positive).Reloadable()
 	s.Int(&b.Rise, "rise", "CHECKS", "How many health checks in a row must succeed before a server is marked healthy again.").
 		Default(1).Check(cli.Positive).Reloadable()

@@ -10,9 +10,11 @@ import (
 func declareLimits(s *cli.Settings, b *Balancer) {
 	s.Topic("Limits", "edge.md#limits")
 	l := &b.Limits
-	s.Int(&b.HandshakeRate, "handshake-rate", "PER SECOND", "How many handshakes and WebSocket upgrades to admit per second for each server that "+
-		"accepts new sessions. The rest wait for their turn. With 0, the limit is 500 handshakes on any transport, but the clients of a server that "+
-		"has died return as fast as the other servers can take them, and a busy server gets fewer.").Check(cli.NotNegative).Reloadable()
+	s.Int(&b.HandshakeRate, "handshake-rate", "PER SECOND", "A fixed limit on new sessions per second and server, counted as handshakes over HTTP "+
+		"and WebSocket upgrades. With 100 and three servers that accept new sessions, the balancer admits 300 a second, and further clients wait. Set "+
+		"it only if you know what your servers can take, because it also slows a failover. With 0, the balancer adapts: it admits up to 500 a second "+
+		"for each server, fewer while a server is slow to reply, and in addition the clients of a server that has died.").
+		Check(cli.NotNegative).Reloadable()
 	s.Duration(&b.HandshakeBurst, "handshake-burst", "Burst size for --handshake-rate, as a duration: 1s admits one second's worth of handshakes at "+
 		"once after a pause.").Default(250 * time.Millisecond).Check(cli.Between(0, time.Minute)).Reloadable()
 	s.Duration(&b.HandshakeWait, "handshake-wait", "How long a handshake or upgrade waits for its turn before it is refused. A random time between "+
@@ -33,9 +35,10 @@ func declareLimits(s *cli.Settings, b *Balancer) {
 		Check(cli.NotNegative).Reloadable()
 	s.Int(&l.Comet.MaxWaiting, "comet-max-waiting", "REQUESTS", "Maximum number of requests other than held polls that are waiting for a response "+
 		"from one server. 0 means no limit.").Check(cli.NotNegative).Reloadable()
-	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "Maximum number of requests queued for a server that has reached --comet-max-conns, "+
-		"--comet-max-held or --comet-max-waiting. The same number of application requests may wait for a paused server.").
-		Default(1024).Check(cli.NotNegative).Reloadable()
+	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "How many requests may wait for one server that has reached --comet-max-conns, "+
+		"--comet-max-held or --comet-max-waiting. Further requests are refused at once, so 0 means no queue. Even without those limits, at most this "+
+		"many application requests (those outside --path) wait for a server that has stopped responding, as they do for up to 20 s to keep their users "+
+		"logged in.").Default(1024).Check(cli.NotNegative).Reloadable()
 	s.List(&b.CometSources, "comet-sources", "IP", "Local IP addresses from which to connect to servers. Each address has enough ports for about "+
 		"25,000 clients per server. This works only on Linux. If empty, the system chooses the address.").Check(checkSources).Reloadable()
 	s.Duration(&l.QueueTime, "queue-time", "How long a request may wait in a server's queue (see --comet-max-queue) before it is refused.").

@@ -43,16 +43,19 @@ func declareAccess(s *cli.Settings, t *security) {
 	s.Words(&c.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms to accept, any of "+strings.Join(access.Algorithms(), ", ")+". If empty, all algorithms that match "+
 		"the keys are accepted.")
 	s.String(&c.Issuer, "jwt-issuer", "NAME", "Required issuer (iss) of tokens. If empty, any issuer is accepted.")
-	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. The value none accepts tokens without one, and is the default with public keys. Required with keys from a URL.")
+	s.List(&c.Audience, "jwt-audience", "NAME", "Accept only tokens whose audience (the claim aud) is one of these names, so that a token for "+
+		"another application cannot log in here. The name none stands for tokens without aud. If the list is empty, a comet with public keys accepts "+
+		"only tokens without aud, and one with --jwt-secret-file accepts any audience. You must set it if --jwt-jwks-file is a URL.")
 	s.Duration(&c.Leeway, "jwt-leeway", "How far the clocks of token issuers may differ from this comet's clock.")
 	s.Bool(&c.RequireExpiry, "jwt-require-expiry", "Reject tokens that do not expire (exp).")
 	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, the token is read from the header Authorization: Bearer.")
 	s.Bool(&c.EndExpired, "jwt-end-expired", "End a session when its token expires, so that the client returns with a new one.")
 	s.Bool(&c.Anonymous, "anonymous", "Accept anonymous users, who send neither a token nor --backend-cookie. A token or cookie "+
 		"that is sent must still be valid.")
-	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which "+
-		"channels (docs/reference/channel-rules.md). The file is reloaded when it changes. Without rules, every client may use every channel, "+
-		"so tokens, --backend-cookie and --oort require them.")
+	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with the rules for who may subscribe to, publish to and create which channels "+
+		"(docs/reference/channel-rules.md). Whatever no rule allows is denied. The file is reloaded when it changes. Without it, every client may use "+
+		"every channel. A comet therefore refuses to start without it if clients log in (by tokens or --backend-cookie), or if --oort links it to "+
+		"other servers.")
 	s.String(&t.userClaim, "user-claim", "NAME", "Token claim that names a client's user, such as sub. A message to that user "+
 		"reaches all of the user's sessions, on any comet. If empty, the claim is sub when HALLEY_API_TOKEN, --backend-cookie or "+
 		"--presence-channels is set; otherwise sessions have no user.")
