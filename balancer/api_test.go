@@ -20,6 +20,8 @@ const (
 	apiPublish = endpoint.APIPath + "/publish"
 	apiMessage = `{"channel":"/a","data":1}`
 	apiBearer  = "Authorization: Bearer token"
+	// endpointNotUp is the offer of an apiComet whose page works, but whose Bayeux endpoint does not yet.
+	endpointNotUp = "not up"
 )
 
 // apiComet answers checks with its offer, and other requests with its name and the length of their body.
@@ -36,7 +38,11 @@ func newAPIComet(t *testing.T, name, offer string) *apiComet {
 	c.addr = testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if r.UserAgent() == endpoint.CheckAgent {
-			if offer := c.offer.Load().(string); offer != "" && r.URL.Path != "/healthz" {
+			switch offer := c.offer.Load().(string); {
+			case offer == "" || r.URL.Path == "/healthz":
+			case offer == endpointNotUp:
+				w.WriteHeader(http.StatusBadGateway)
+			default:
 				w.Header().Set(endpoint.APIHeader, offer)
 			}
 			io.WriteString(w, `[{"channel":"/meta/connect","successful":false}]`)
@@ -121,6 +127,24 @@ func TestAPITokenStaysFromTheApplicationBeforeAnyCometIsKnown(t *testing.T) {
 	})
 }
 
+func TestAPITokenStaysFromTheApplicationInAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"/cometd", "/"} {
+		t.Run("with the Bayeux path "+path, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
+				app, cfg := newAPIComet(t, "app", ""), apiConfig()
+				cfg.Path = path
+				b := startWithComets(t, cfg, &app.fakeComet)
+				got := b.call("GET", apiPublish, "", "Connection: Upgrade", "Upgrade: websocket",
+					"Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==")
+				if got.status != 503 || app.got.Load() > 0 {
+					t.Errorf("got %d %s, and %d requests at the application; want 503 and none", got.status, got.body, app.got.Load())
+				}
+			})
+		})
+	}
+}
+
 func TestAPITokenStaysFromTheApplicationDuringALongOutage(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
@@ -150,13 +174,13 @@ func TestAPITokenStaysFromTheApplicationDuringALongOutage(t *testing.T) {
 func TestChecksOfAPageFollowTheAPIOfAListedComet(t *testing.T) {
 	testenv.NeedVirtualTime(t)
 	testenv.Run(t, func(t *testing.T) {
-		embedded, cfg := newAPIComet(t, "embedded", endpoint.APIElsewhere), quickConfig()
+		embedded, cfg := newAPIComet(t, "embedded", endpointNotUp), quickConfig()
 		cfg.Comets, cfg.Check, cfg.CheckPath = []string{embedded.url()}, healthcheck.HTTP, "/healthz"
 		b := runBalancer(t, cfg, nil)
 		for _, step := range []struct {
 			offer string
 			want  int
-		}{{endpoint.APIOffered, 200}, {"", 503}, {endpoint.APIOffered, 200}} {
+		}{{endpointNotUp, 503}, {endpoint.APIElsewhere, 503}, {endpoint.APIOffered, 200}, {"", 503}, {endpoint.APIOffered, 200}} {
 			embedded.offer.Store(step.offer)
 			time.Sleep(5 * cfg.CheckInterval)
 			if got := b.call("POST", apiPublish, apiMessage); got.status != step.want {
