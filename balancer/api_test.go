@@ -121,6 +121,9 @@ func TestAPITokenStaysFromTheApplicationBeforeAnyCometIsKnown(t *testing.T) {
 		if got.status != 503 || !strings.HasPrefix(got.body, `{"error":"no_comet","message":"no comet with HALLEY_API_TOKEN`) || app.got.Load() > 0 {
 			t.Errorf("got %d %s, and %d requests at the application; want no_comet and none", got.status, got.body, app.got.Load())
 		}
+		if got := b.call("POST", "/%68alley/v1/publish", apiMessage); got.status != 503 {
+			t.Errorf("another spelling of the path got %d %s, want 503", got.status, got.body)
+		}
 		if got := b.call("POST", "/cometd", apiMessage); got.body != "app 25" {
 			t.Errorf("a publish for a server such as Faye got %d %s, want that server's response", got.status, got.body)
 		}

@@ -11,7 +11,7 @@ thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
 race() { GORACE=atexit_sleep_ms=0 "$1" -race -timeout 20m "${@:2}"; }
 
 # largest_copies are the tests of backup that take longest under the race detector. The stage race-all has them.
-largest_copies='^Test(LargestRecordsAreCopied|ErasureClaimsALogAndSavesItInManyChunks|GuardGrowsWithTheLog|DamagedRecordFailsTheBackup|HolesInOtherNATS)'
+largest_copies='^Test(LargestRecordsAreCopied|DamagedRecordFailsTheBackup|HolesInOtherNATS)'
 
 # Before a landing, the race detector gets the libraries that have a lock or an atomic value.
 # The balancer's tests use real sockets, so those that need virtual time are left out. They often wait, so they run beside the others.

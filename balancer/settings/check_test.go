@@ -28,6 +28,7 @@ func TestValidateNamesAll(t *testing.T) {
 	c.Origins = []string{"nowhere"}
 	c.CheckInterval, c.RecheckInterval, c.CheckTimeout = 0, -1, 0
 	c.Fall, c.Rise, c.HandshakeRate = 0, -1, -1
+	c.Routing.LearnTime, c.Outliers.PassiveWindow, c.HandshakeWait = 0, 0, time.Hour
 	c.Cookie = bayeux.Cookie{Name: "a b", Domain: "a;b", Path: "x", SameSite: "none", Partitioned: true}
 	err := c.Validate()
 	if err == nil {
@@ -36,6 +37,7 @@ func TestValidateNamesAll(t *testing.T) {
 	for _, want := range []string{
 		"path:", `"http://a.example:80": is listed twice`, `"ftp://b": has scheme`, `"10.0.0.1:80": is not a URL like http://host:port`, `"http://c/cometd": has a path`, "place:", "keys:",
 		"trusted-proxies:", "origins:", "check-interval:", "recheck-interval:", "check-timeout:", "fall:", "rise:", "handshake-rate:",
+		"learn-time:", "passive-window:", "handshake-wait:",
 		"browser-cookie-name:", "browser-cookie-domain:", "browser-cookie-path:", "browser-cookie-same-site:", "browser-cookie-partitioned:",
 	} {
 		if !strings.Contains(err.Error(), want) {

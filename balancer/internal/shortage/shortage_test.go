@@ -2,13 +2,14 @@ package shortage
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestPortRangeIsReadOnceASecond(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var ports, reads int
 		count := newPortCounter(func() int { reads++; return ports })
 		for i, step := range []struct {
