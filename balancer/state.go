@@ -207,5 +207,5 @@ func writeStateFile(path string, known []sessions.Entry, orders fleet.DrainOrder
 	if err := errors.Join(out.Encode(stateHeader{stateVersion}), writeBacklog(out, known, orders)); err != nil {
 		return err
 	}
-	return files.Replace(path, text.Bytes())
+	return files.Replace(path, text.Bytes(), files.ReplaceOptions{})
 }

@@ -30,6 +30,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -68,24 +69,70 @@ func ReadBytes(path string) ([]byte, error) {
 	return data, nil
 }
 
-// Replace writes a file that only its owner can read. Readers see the former contents or the new ones, even after a
-// power failure, and never a part.
-func Replace(path string, contents []byte) error {
-	draft, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+// ReplaceOptions say how [Replace] writes. With the zero value, only the owner can read the file, and it survives a power failure.
+type ReplaceOptions struct {
+	// Mode replaces the permissions 0600, whatever the umask.
+	Mode fs.FileMode
+	// SkipsSync is for a file that is of no use after a power failure.
+	SkipsSync bool
+	// NeedsFolderSync makes it an error if the folder cannot be synced, as on some file systems.
+	NeedsFolderSync bool
+	// DraftName replaces the random name of the temporary file, so that crashes leave at most one. The folder must have only one writer.
+	DraftName string
+}
+
+// Replace writes a temporary file beside path, and renames it. Readers see the former contents or the new ones, and never a part.
+// A symbolic link at path is replaced, not followed.
+func Replace(path string, contents []byte, o ReplaceOptions) error {
+	draft, err := o.createDraft(path)
 	if err != nil {
 		return err
 	}
 	_, err = draft.Write(contents)
-	if err = errors.Join(err, draft.Sync(), draft.Close()); err == nil {
+	if o.Mode != 0 {
+		err = errors.Join(err, draft.Chmod(o.Mode))
+	}
+	if !o.SkipsSync {
+		err = errors.Join(err, draft.Sync())
+	}
+	if err = errors.Join(err, draft.Close()); err == nil {
 		err = os.Rename(draft.Name(), path)
 	}
 	if err != nil {
 		os.Remove(draft.Name())
 		return err
 	}
-	if dir, err := os.Open(filepath.Dir(path)); err == nil {
-		_ = dir.Sync() // Some file systems cannot sync a directory.
-		dir.Close()
+	if !o.SkipsSync {
+		if err := Sync(filepath.Dir(path)); o.NeedsFolderSync {
+			return err
+		}
 	}
 	return nil
+}
+
+// CheckReplaceable reports why [Replace] could not begin to write path. It leaves an existing file alone.
+func CheckReplaceable(path string) error {
+	draft, err := ReplaceOptions{}.createDraft(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(draft.Close(), os.Remove(draft.Name()))
+}
+
+func (o ReplaceOptions) createDraft(path string) (*os.File, error) {
+	if o.DraftName != "" {
+		return os.OpenFile(filepath.Join(filepath.Dir(path), o.DraftName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	}
+	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+}
+
+// Sync syncs a file or a folder, unless it is gone.
+func Sync(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }

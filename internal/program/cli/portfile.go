@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/halleycomet/halley/internal/files"
@@ -26,30 +25,10 @@ type Ports struct {
 
 // WriteFile creates the file with a rename, so that readers never see a part of it.
 func (p Ports) WriteFile(path string) error {
-	f, err := createTempBeside(path)
-	if err != nil {
-		return portFileError(path, err)
-	}
-	_, err = f.Write(p.fileContent())
-	if chmodErr := f.Chmod(0o644); err == nil {
-		err = chmodErr
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
+	if err := files.Replace(path, p.fileContent(), files.ReplaceOptions{Mode: 0o644, SkipsSync: true}); err != nil {
 		return portFileError(path, err)
 	}
 	return nil
-}
-
-// createTempBeside creates a temporary file that can be renamed to path.
-func createTempBeside(path string) (*os.File, error) {
-	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 }
 
 // CheckPortFile reports why a port file could not be written. It leaves an existing one alone.
@@ -57,11 +36,10 @@ func CheckPortFile(path string) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return portFileError(path, errIrregular)
 	}
-	f, err := createTempBeside(path)
-	if err != nil {
+	if err := files.CheckReplaceable(path); err != nil {
 		return portFileError(path, err)
 	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
+	return nil
 }
 
 var errIrregular = errors.New("not a regular file")

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // maxRecord is more than any record's size. The limit on bytes leaves less room than that when it drops one.
@@ -60,14 +62,14 @@ func (l *Log) Verify() (records, end uint64, err error) {
 		return 0, 0, errors.New(flaws[0].String())
 	}
 	for _, b := range all {
-		err = errors.Join(err, syncPath(l.blockPath(b.number)))
+		err = errors.Join(err, files.Sync(l.blockPath(b.number)))
 		for _, c := range b.chunks {
 			records += c.last - c.first + 1
 		}
 	}
 	// A restore may also have created the folder of all streams.
 	for _, folder := range []string{"msgs", ".", "..", "../.."} {
-		err = errors.Join(err, syncPath(filepath.Join(l.dir, folder)))
+		err = errors.Join(err, files.Sync(filepath.Join(l.dir, folder)))
 	}
 	return records, all.lastSequence(), err
 }

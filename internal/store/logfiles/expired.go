@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // NATS deletes a block only when all of its records have expired, which takes months in a quiet log. The records before the start of
@@ -73,7 +75,7 @@ func (l *Log) RemoveIndex() error {
 	if err := os.Remove(l.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return syncPath(filepath.Dir(l.indexPath()))
+	return files.Sync(filepath.Dir(l.indexPath()))
 }
 
 // blankBlock reports whether the block has a record that is kept.

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"hash/crc32"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/halleycomet/halley/internal/files"
 )
 
 const extentName = "halley-extent"
@@ -103,13 +104,13 @@ func (l *Log) NoteExtent() error {
 	all, limits, noted := *l.scanned.Load(), l.readLimits(), l.extent.get()
 	for _, b := range all {
 		if b.last > noted.End {
-			if err := syncPath(l.blockPath(b.number)); err != nil {
+			if err := files.Sync(l.blockPath(b.number)); err != nil {
 				return err
 			}
 		}
 	}
 	if all.lastSequence() > noted.End {
-		if err := syncPath(filepath.Dir(l.indexPath())); err != nil {
+		if err := files.Sync(filepath.Dir(l.indexPath())); err != nil {
 			return err
 		}
 	}
@@ -151,15 +152,4 @@ func (l *Log) readIndex() (first, last uint64) {
 		data = data[n:]
 	}
 	return fields[4], fields[6]
-}
-
-// syncPath syncs a file or a folder, unless it is gone.
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

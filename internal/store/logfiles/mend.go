@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // endMargin is how far a log that has lost its end skips ahead. The extent may be some seconds old, and no sequence
@@ -68,19 +70,13 @@ func (l *Log) rewriteBlock(number int, start []byte, originals string) error {
 
 // WriteFile puts a file on the disk, whole or not at all. It creates the folder if need be.
 func WriteFile(path string, data []byte) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	temporary := filepath.Join(dir, "halley.tmp")
-	defer os.Remove(temporary)
-	if err := errors.Join(os.WriteFile(temporary, data, 0o600), syncPath(temporary)); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(temporary, path), syncPath(dir))
+	return files.Replace(path, data, files.ReplaceOptions{NeedsFolderSync: true, DraftName: "halley.tmp"})
 }
 
 // RemoveAll removes a file or a folder so that a power failure does not bring it back.
 func RemoveAll(path string) error {
-	return errors.Join(os.RemoveAll(path), syncPath(filepath.Dir(path)))
+	return errors.Join(os.RemoveAll(path), files.Sync(filepath.Dir(path)))
 }

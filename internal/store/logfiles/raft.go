@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/halleycomet/halley/internal/files"
 )
 
 // CheckRaftGroup looks for damaged bytes in the log and the snapshots of a Raft group, while NATS is stopped. At such
@@ -57,5 +59,5 @@ func BlankRaftEntries(dir string) error {
 	}
 	// NATS deletes single blocks, or renames their folder and deletes that in the background. The syncs keep a power failure from
 	// bringing either back.
-	return cmp.Or(Open(dir, true).BlankBefore(newest+1), syncPath(filepath.Join(dir, "msgs")), RemoveAll(filepath.Join(dir, "__msgs__")))
+	return cmp.Or(Open(dir, true).BlankBefore(newest+1), files.Sync(filepath.Join(dir, "msgs")), RemoveAll(filepath.Join(dir, "__msgs__")))
 }
