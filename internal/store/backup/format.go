@@ -78,11 +78,11 @@ func decode(r io.Reader, use func(contents) error) error {
 	sum, body := sha256.New(), &bodyReader{in: in}
 	summed := io.TeeReader(body, sum)
 	_, _ = io.CopyN(io.Discard, summed, int64(len(firstLine))) // the checksum shows a failure
-	unpacked, err := zstd.NewReader(summed, zstd.WithDecoderMaxWindow(window), zstd.WithDecoderConcurrency(1))
+	decompressed, err := zstd.NewReader(summed, zstd.WithDecoderMaxWindow(window), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err
 	}
-	defer unpacked.Close()
+	defer decompressed.Close()
 	finish := func(failure error) error {
 		_, _ = io.Copy(io.Discard, summed) // body has the error
 		if !errors.Is(body.err, io.EOF) {
@@ -94,7 +94,7 @@ func decode(r io.Reader, use func(contents) error) error {
 	}
 
 	var c contents
-	fields := natslog.Unpacker{In: bufio.NewReader(unpacked)}
+	fields := natslog.RecordDecoder{In: bufio.NewReader(decompressed)}
 	if err := json.Unmarshal(fields.Field(nil, maxHeaderText), &c.header); err != nil {
 		return finish(fmt.Errorf("%w: %v", errChanged, err))
 	} else if err := c.check(); err != nil {

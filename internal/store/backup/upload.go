@@ -100,7 +100,7 @@ func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state 
 		return err
 	}
 	chunks := &chunkWriter{ctx: ctx, link: l, subject: to.Subject}
-	archive := &archiveWriter{packed: s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))}
+	archive := &archiveWriter{compressed: s2.NewWriter(chunks, s2.WriterBlockSize(chunkSize), s2.WriterConcurrency(1))}
 	stop, size := archive.keepAlive(ctx), 0
 	defer stop()
 	snapshot, err := logfiles.NewSnapshot(archive, cfg.Name, meta)
@@ -108,7 +108,7 @@ func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state 
 		size, err = write(snapshot)
 	}
 	if stop(); err == nil {
-		err = archive.packed.Close()
+		err = archive.compressed.Close()
 	}
 	if err != nil {
 		return err
@@ -118,14 +118,14 @@ func (l *link) sendSnapshotOnce(ctx context.Context, cfg js.StreamConfig, state 
 
 // archiveWriter compresses the archive of an upload.
 type archiveWriter struct {
-	mu     sync.Mutex
-	packed *s2.Writer // guarded by mu; its first error lasts
+	mu         sync.Mutex
+	compressed *s2.Writer // guarded by mu; its first error lasts
 }
 
 func (w *archiveWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.packed.Write(p)
+	return w.compressed.Write(p)
 }
 
 // keepAlive sends padding until stop is called. The archive is written in blocks of several megabytes, and a slow source takes
@@ -137,7 +137,7 @@ func (w *archiveWriter) keepAlive(ctx context.Context) (stop func()) {
 	padding.Go(func() {
 		for sleep.For(ctx, uploadTimeout/5) {
 			w.mu.Lock()
-			_ = w.packed.AddSkippableBlock(paddingBlock, []byte{0}) // the next write has the error
+			_ = w.compressed.AddSkippableBlock(paddingBlock, []byte{0}) // the next write has the error
 			w.mu.Unlock()
 		}
 	})

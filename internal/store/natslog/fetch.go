@@ -47,15 +47,15 @@ func (l Layout) GetDirect(ctx context.Context, conn *nats.Conn, g Get, wait time
 	return r.messages, err
 }
 
-// maxPacked is more than a node sends: what it reads at once, and one further record.
-const maxPacked = MaxRecordPart
+// maxEncoded is more than a node sends: what it reads at once, and one further record.
+const maxEncoded = MaxRecordPart
 
 var errIncomplete = errors.New("reading the log: a part of the response is missing")
 
 // response is that to a direct get, or to a [ReadRequest].
 type response struct {
 	messages []Message
-	packed   []byte
+	encoded  []byte
 	status   string
 	through  uint64 // 0 after a direct get
 }
@@ -96,17 +96,17 @@ func (r *response) add(m *nats.Msg) error {
 	r.status = m.Header.Get("Status")
 	r.through, _ = strconv.ParseUint(m.Header.Get(ThroughHeader), 10, 64)
 	offset, namedPrevious := m.Header.Get(OffsetHeader), m.Header.Get(js.LastSequenceHeader)
-	isPacked := offset != "" && namedPrevious == "" // NATS passes on whatever fields a record has
-	isRefusal := r.status != "" && !isPacked && namedPrevious == ""
+	isEncoded := offset != "" && namedPrevious == "" // NATS passes on whatever fields a record has
+	isRefusal := r.status != "" && !isEncoded && namedPrevious == ""
 	switch {
 	case r.status == "404" && previous == 0:
 		return nil
 	case isRefusal || r.status == StatusFailed:
 		return fmt.Errorf("reading the log: %.3s %.200q", r.status, m.Header.Get("Description"))
-	case len(r.messages) > BufferedRecords || len(r.packed) > maxPacked:
+	case len(r.messages) > BufferedRecords || len(r.encoded) > maxEncoded:
 		return errors.New("reading the log: more records than were asked for")
-	case isPacked && offset == strconv.Itoa(len(r.packed)):
-		r.packed = append(r.packed, m.Data...)
+	case isEncoded && offset == strconv.Itoa(len(r.encoded)):
+		r.encoded = append(r.encoded, m.Data...)
 		return nil
 	case namedPrevious != strconv.FormatUint(previous, 10):
 		return errIncomplete
@@ -118,12 +118,12 @@ func (r *response) add(m *nats.Msg) error {
 	return err
 }
 
-// unpack turns the packed records, which follow a sequence number, into messages.
-func (r *response) unpack(after uint64) error {
-	if len(r.packed) == 0 {
+// decode turns the encoded records, which follow a sequence number, into messages.
+func (r *response) decode(after uint64) error {
+	if len(r.encoded) == 0 {
 		return nil
 	}
-	records := Unpacker{In: bytes.NewReader(r.packed)}
+	records := RecordDecoder{In: bytes.NewReader(r.encoded)}
 	return records.Records(after, r.through, func(record Record) error {
 		r.messages = append(r.messages, messageOf(record))
 		return nil

@@ -1,15 +1,17 @@
 package natslog
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 )
 
-func TestPackedResponseIsReadOnlyIfWhole(t *testing.T) {
+func TestEncodedResponseIsReadOnlyIfWhole(t *testing.T) {
 	t.Parallel()
 	record := Record{Sequence: 7, Time: 5, Subject: []byte("a.b"), Header: []byte("NATS/1.0\r\nUser-Id: 1\r\nUser: ann\r\n\r\n"), Message: []byte("{}")}
 	var pieces []*nats.Msg
@@ -25,7 +27,7 @@ func TestPackedResponseIsReadOnlyIfWhole(t *testing.T) {
 				return r, err
 			}
 		}
-		err = r.unpack(3)
+		err = r.decode(3)
 		return r, err
 	}
 
@@ -40,5 +42,13 @@ func TestPackedResponseIsReadOnlyIfWhole(t *testing.T) {
 		if _, err := read(slices.Delete(slices.Clone(pieces), lost, lost+1)); !errors.Is(err, errIncomplete) {
 			t.Errorf("without the piece %d, got the error %v, want %v", lost, err, errIncomplete)
 		}
+	}
+}
+
+func TestRequestAsksForEncodedRecordsAsTheLastReleaseExpects(t *testing.T) {
+	t.Parallel()
+	const want = `"packed":true`
+	if got, err := json.Marshal(ReadRequest{Encoded: true}); err != nil || !strings.Contains(string(got), want) {
+		t.Errorf("got %s and the error %v, want %s in it", got, err, want)
 	}
 }

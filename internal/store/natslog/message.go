@@ -36,7 +36,7 @@ func ParseMessage(m *nats.Msg) (Message, error) {
 	return Message{Sequence: sequence, Time: at, Subject: m.Header.Get(js.SubjectHeader), Data: m.Data, fields: m.Header}, nil
 }
 
-// messageOf copies a record that a node has packed.
+// messageOf copies a record that a node has encoded.
 func messageOf(r Record) Message {
 	return Message{Sequence: r.Sequence, Time: time.Unix(0, r.Time).UTC(), Subject: string(r.Subject), Data: bytes.Clone(r.Message), stored: string(r.Header)}
 }

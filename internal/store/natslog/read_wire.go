@@ -11,7 +11,7 @@ import (
 
 // This file is how a comet, or a command, asks a node of Halley's own store for records.
 //
-// The request is a [ReadRequest] as JSON, sent to the node's [ReadSubject]. The answer is the records as [AppendRecord] packs them,
+// The request is a [ReadRequest] as JSON, sent to the node's [ReadSubject]. The answer is the records as [AppendRecord] encodes them,
 // cut into messages of up to [PieceSize] bytes. Each has [OffsetHeader], and the last one also has a status.
 
 // ReadSubject returns where the node of this name takes a [ReadRequest].
@@ -31,14 +31,14 @@ type ReadRequest struct {
 	// The answer ends with the record that reaches one of these limits. A pack counts as its messages.
 	MaxRecords int `json:"max_records"`
 	MaxBytes   int `json:"max_bytes"`
-	// Packed is always set, because nodes of 0.11.0 read it.
-	Packed bool `json:"packed"`
+	// Encoded is always set, because nodes of 0.11.0 otherwise send a message for each record. Its JSON name says nothing about packs.
+	Encoded bool `json:"packed"`
 }
 
 // PieceSize is small enough that a reader on a slow link sees the answer arrive.
 const PieceSize = 64 << 10
 
-// OffsetHeader is the number of bytes that the earlier messages of a packed answer had.
+// OffsetHeader is the number of bytes that the earlier messages of an answer had.
 const OffsetHeader = "Halley-Offset"
 
 // ThroughHeader is a sequence number in the last message of an answer.
@@ -60,7 +60,7 @@ const (
 	MaxRecordPart    = 32 << 20
 )
 
-// ErrMalformedRecords means that packed records are cut or impossible.
+// ErrMalformedRecords means that encoded records are cut or impossible.
 var ErrMalformedRecords = errors.New("the records are malformed")
 
 // Record is a message of a stream.
@@ -71,7 +71,7 @@ type Record struct {
 	Subject, Header, Message []byte
 }
 
-// AppendRecord packs a record that follows the sequence number previous: by how much its own rises, its time, and each of its
+// AppendRecord encodes a record that follows the sequence number previous: by how much its own rises, its time, and each of its
 // parts with its length. All numbers are unsigned varints, and a zero follows the last record. The files of backups have
 // this form too, so it must not change.
 func AppendRecord(data []byte, previous uint64, r Record) []byte {
@@ -82,8 +82,8 @@ func AppendRecord(data []byte, previous uint64, r Record) []byte {
 	return data
 }
 
-// Unpacker reads packed records. After an error, it reads nothing more.
-type Unpacker struct {
+// RecordDecoder reads encoded records. After an error, it reads nothing more.
+type RecordDecoder struct {
 	In interface {
 		io.Reader
 		io.ByteReader
@@ -91,44 +91,44 @@ type Unpacker struct {
 	err error
 }
 
-func (u *Unpacker) number() (n uint64) {
-	if u.err == nil {
-		n, u.err = binary.ReadUvarint(u.In)
+func (d *RecordDecoder) number() (n uint64) {
+	if d.err == nil {
+		n, d.err = binary.ReadUvarint(d.In)
 	}
 	return n
 }
 
 // Field reads a length, and as many bytes into a buffer, which it enlarges if need be. It returns nil after an error.
-func (u *Unpacker) Field(buffer []byte, limit uint64) []byte {
-	size := u.number()
-	if u.err == nil && size > limit {
-		u.err = fmt.Errorf("a field has %d bytes", size)
+func (d *RecordDecoder) Field(buffer []byte, limit uint64) []byte {
+	size := d.number()
+	if d.err == nil && size > limit {
+		d.err = fmt.Errorf("a field has %d bytes", size)
 	}
-	if u.err != nil {
+	if d.err != nil {
 		return nil
 	}
 	buffer = slices.Grow(buffer[:0], int(size))[:size]
-	if _, u.err = io.ReadFull(u.In, buffer); u.err != nil {
+	if _, d.err = io.ReadFull(d.In, buffer); d.err != nil {
 		return nil
 	}
 	return buffer
 }
 
 // Records passes on the records, which must lie above after and not above last. Their bytes are valid during that call.
-func (u *Unpacker) Records(after, last uint64, visit func(Record) error) error {
+func (d *RecordDecoder) Records(after, last uint64, visit func(Record) error) error {
 	for r := (Record{Sequence: after}); ; {
-		rise := u.number()
-		if u.err == nil && rise == 0 {
+		rise := d.number()
+		if d.err == nil && rise == 0 {
 			return nil
 		}
-		r.Time = int64(u.number())
-		r.Subject, r.Header, r.Message = u.Field(r.Subject, MaxRecordSubject), u.Field(r.Header, MaxRecordPart), u.Field(r.Message, MaxRecordPart)
+		r.Time = int64(d.number())
+		r.Subject, r.Header, r.Message = d.Field(r.Subject, MaxRecordSubject), d.Field(r.Header, MaxRecordPart), d.Field(r.Message, MaxRecordPart)
 		hasValidHeader := len(r.Header) == 0 || bytes.HasSuffix(r.Header, []byte("\r\n\r\n"))
-		if u.err == nil && (rise > last-r.Sequence || len(r.Subject) == 0 || !hasValidHeader) {
-			u.err = errors.New("a record is impossible")
+		if d.err == nil && (rise > last-r.Sequence || len(r.Subject) == 0 || !hasValidHeader) {
+			d.err = errors.New("a record is impossible")
 		}
-		if u.err != nil {
-			return fmt.Errorf("%w: %v", ErrMalformedRecords, u.err)
+		if d.err != nil {
+			return fmt.Errorf("%w: %v", ErrMalformedRecords, d.err)
 		}
 		r.Sequence += rise
 		if err := visit(r); err != nil {
