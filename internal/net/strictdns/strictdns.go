@@ -32,10 +32,12 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// maxNames is how many names a Resolver remembers at least. It needs a limit because the targets of SRV records come and go.
-const maxNames = 8192
+// maxNames is how many names a Resolver remembers. It needs a limit because the targets of SRV records come and go.
+const maxNames = 1 << 14
 
 // Resolver looks up the same names again and again. Its zero value is ready for use, by any goroutine.
 type Resolver struct {
@@ -51,8 +53,8 @@ type Resolver struct {
 	configFile string // for tests; empty: the system's
 
 	mu sync.Mutex
-	// Guarded by mu. When recent is full, it replaces older.
-	recent, older map[question]memory
+	// Guarded by mu.
+	names *simplelru.LRU[question, memory] // nil before the first lookup
 }
 
 // question is a name, and the kind of records that a lookup asks for.
@@ -145,13 +147,10 @@ func (r *Resolver) recall(q question) (known memory) {
 func (r *Resolver) remember(q question, change func(*memory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m, isRecent := r.recent[q]
-	if !isRecent {
-		m = r.older[q]
-		if r.recent == nil || len(r.recent) >= maxNames {
-			r.older, r.recent = r.recent, make(map[question]memory)
-		}
+	if r.names == nil {
+		r.names, _ = simplelru.NewLRU[question, memory](maxNames, nil) // fails only for a size below 1
 	}
+	m, _ := r.names.Get(q)
 	change(&m)
-	r.recent[q] = m
+	r.names.Add(q, m)
 }
