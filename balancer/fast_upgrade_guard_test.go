@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"fmt"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -21,13 +22,20 @@ func (m withoutWaitsInLoops) Run() int {
 	runtime.SetBlockProfileRate(int(time.Millisecond))
 	status := m.M.Run()
 	for _, stack := range blockedStacks() {
-		isInUpgrade := slices.ContainsFunc(stack, func(function string) bool { return strings.Contains(function, ".(*loopUpgrade).") })
+		isInUpgrade := slices.ContainsFunc(stack, func(function string) bool { return strings.HasPrefix(function, upgradeStepPrefix()) })
 		if isForLock := strings.Contains(stack[0], "Mutex)"); isInUpgrade && !isForLock {
 			fmt.Printf("--- FAIL: a step of an upgrade has waited in an event loop:\n\t%s\n", strings.Join(stack, "\n\t"))
 			status = 1
 		}
 	}
 	return status
+}
+
+// upgradeStepPrefix returns how the names of an upgrade's steps begin in a stack. It asks the runtime about one of them, so that
+// the guard no longer compiles if their type is renamed without it.
+func upgradeStepPrefix() string {
+	step := runtime.FuncForPC(reflect.ValueOf((*loopUpgrade).admitAndSend).Pointer()).Name()
+	return step[:strings.LastIndexByte(step, '.')+1]
 }
 
 // blockedStacks returns the functions of each stack in the block profile, the innermost first.
