@@ -472,3 +472,8 @@ var defaultPrefixes = Prefixes{V4: 32, V6: 64}
 
 // testKey is that of a client by its address.
 func testKey(i int) uint64 { return defaultPrefixes.key(testIP(i)) }
+
+// chooseByHash returns the comet for a key among those that take new sessions, or nil if there are none.
+func chooseByHash(comets []*Comet, key uint64) *Comet {
+	return chooseByHashAmong(comets, key, workSession.rank)
+}
