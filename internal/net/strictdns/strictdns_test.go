@@ -59,6 +59,9 @@ func TestOnlyUnusedNamesAreForgotten(t *testing.T) {
 	r.remember(used, complete)
 	r.remember(unused, complete)
 	for i := range 3 * maxNames {
+		if i == maxNames-2 && !r.recall(unused).wasComplete {
+			t.Errorf("a name was forgotten after %d others, although there is room for %d", i, maxNames)
+		}
 		r.remember(question{name: strconv.Itoa(i)}, complete)
 		if !r.recall(used).wasComplete {
 			t.Fatalf("a name in use was forgotten after %d others", i)
