@@ -89,7 +89,7 @@ type PlacesStatus struct {
 	Limit, Held, Waiting int
 }
 
-// PlacesStatus returns the present state.
+// Status returns the present state.
 func (l *Places) Status() PlacesStatus {
 	now := l.lock()
 	defer l.unlock(now)
