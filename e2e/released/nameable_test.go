@@ -12,14 +12,15 @@ import (
 var unexported = regexp.MustCompile(`\w\.[a-z]\w*($|[^\w./-])`)
 
 // Others can write down the type of every exported field, function and variable: none is unexported, or internal without
-// a public alias.
+// a public alias. The balancer's settings are no API, and are importable only because cmd/balancer needs them.
 func TestEveryExportedTypeCanBeNamed(t *testing.T) {
 	t.Parallel()
 	if *update {
 		t.Skip("a release cannot be changed")
 	}
 	for _, line := range exported(t, compile(t, source)) {
-		if strings.HasSuffix(line, " "+hidden) || unexported.MatchString(line) {
+		isAPI := !strings.HasPrefix(strings.Fields(line)[1], "balancer/settings.")
+		if isAPI && (strings.HasSuffix(line, " "+hidden) || unexported.MatchString(line)) {
 			t.Errorf("others cannot name a type in this: %s", line)
 		}
 	}
