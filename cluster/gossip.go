@@ -161,6 +161,15 @@ func (g *gossip) sendKill(member string) error {
 	return fmt.Errorf("cluster: %s is gone", member)
 }
 
+// ping reports whether a node responds. Another incarnation at its address does not, because the ping names the member.
+func (g *gossip) ping(n *Node) bool {
+	addr, err := netip.ParseAddrPort(n.Addr)
+	if err == nil {
+		_, err = g.list.Ping(n.memberName(), net.UDPAddrFromAddrPort(addr))
+	}
+	return err == nil
+}
+
 // sendGoodbyes sends a goodbye directly to each address. Gossip spreads randomly, so the Leaving state
 // may be overtaken by the leave message, which does not show whether the departure was graceful.
 func (g *gossip) sendGoodbyes(member string, addrs []string) {

@@ -181,6 +181,32 @@ func TestKill(t *testing.T) {
 	})
 }
 
+// A node that has crashed does not respond, and a successor at its address does not respond in its place.
+func TestResponds(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		net := newNetwork(t)
+		a := start(t, net, testConfig("a", "a1"))
+		cfg := testConfig("b", "b1")
+		cfg.Join = []string{a.Addr()}
+		b := start(t, net, cfg)
+		allSee(a, b)
+		if !a.Responds("b1") || a.Responds("none") {
+			t.Errorf("b1 responds: %t; an unknown tag responds: %t", a.Responds("b1"), a.Responds("none"))
+		}
+
+		cfg.Tag, cfg.Bind = "b2", b.Addr()
+		b.crash()
+		if a.Responds("b1") {
+			t.Error("b1 responds after its crash")
+		}
+		a.awaitState(start(t, net, cfg), Up)
+		if a.Responds("b1") || !a.Responds("b2") {
+			t.Errorf("after the restart, b1 responds: %t; b2 responds: %t", a.Responds("b1"), a.Responds("b2"))
+		}
+	})
+}
+
 // A kill message is ignored if it is malformed, names another incarnation, or the node has no OnKill.
 func TestKillAffectsOnlyTheNamedIncarnation(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {

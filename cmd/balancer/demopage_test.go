@@ -235,6 +235,7 @@ func TestKillFromThePage(t *testing.T) {
 			}
 			return nil
 		}
+		c.responds = func(string) bool { return true }
 		refuses(t, "of nobody", c.Kill("none"), demopage.ErrNoComet, "")
 		refuses(t, "of one that is listed", c.Kill(listed), demopage.ErrNotNow, "only a comet that gossips")
 		refuses(t, "by a broken gossip", c.Kill("willing"), demopage.ErrNotNow, broken.Error())
@@ -243,7 +244,11 @@ func TestKillFromThePage(t *testing.T) {
 		}
 		refuses(t, "of one that is down", c.Kill("willing"), demopage.ErrNotNow, "it is not running")
 		refuses(t, "of one that goes on", c.Kill("firm"), demopage.ErrNotNow, "firm is still running, because it was not started with --demo-kill")
-		if want := []string{"willing0", "willing0", "firm0000"}; !slices.Equal(asked, want) {
+		c.responds = func(tag string) bool { return tag != "firm0000" }
+		if err := c.Kill("firm"); err != nil {
+			t.Errorf("of one whose death the balancer has not noticed yet: %v", err)
+		}
+		if want := []string{"willing0", "willing0", "firm0000", "firm0000"}; !slices.Equal(asked, want) {
 			t.Errorf("asked %q, want %q", asked, want)
 		}
 	})

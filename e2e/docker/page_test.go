@@ -5,6 +5,7 @@ package docker
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -127,9 +128,10 @@ func (p *project) checkNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		why, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if resp.StatusCode != http.StatusNoContent {
-			t.Errorf("%+v was not killed: %d", c, resp.StatusCode)
+		if err != nil || resp.StatusCode != http.StatusNoContent {
+			t.Errorf("%+v was not killed: %d %s (%v)", c, resp.StatusCode, why, err)
 		}
 	}
 	proc.Until(t, time.Minute, "all comets are back, under their names", func() error {
