@@ -4,7 +4,6 @@ package bench
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -66,18 +65,6 @@ func values(all []pairs) []float64 {
 		v = append(v, p.value)
 	}
 	return v
-}
-
-// spread is a median, and the least and the most in brackets when there are several.
-func spread(format string, v []float64) string {
-	if len(v) == 0 {
-		return "-"
-	}
-	text := fmt.Sprintf(format, testenv.Median(v))
-	if len(v) > 1 {
-		text += fmt.Sprintf(" ("+format+" to "+format+")", slices.Min(v), slices.Max(v))
-	}
-	return text
 }
 
 // String is the table as markdown: a column for each proxy, then the balancer's ratio to each of the others.

@@ -48,16 +48,10 @@ func (t *table) String() string {
 				for _, r := range t.reports[s.name][c] {
 					values = append(values, f.of(r))
 				}
-				if len(values) == 0 {
-					b.WriteString(" - |")
-					continue
+				if len(values) > 0 {
+					medians[c] = testenv.Median(values)
 				}
-				medians[c] = testenv.Median(values)
-				fmt.Fprintf(&b, " "+f.format, medians[c])
-				if len(values) > 1 {
-					fmt.Fprintf(&b, " ("+f.format+" to "+f.format+")", slices.Min(values), slices.Max(values))
-				}
-				b.WriteString(" |")
+				fmt.Fprintf(&b, " %s |", spread(f.format, values))
 			}
 			_, measured := medians[ours.column]
 			if f.target == nil || !measured {
@@ -80,6 +74,18 @@ func (t *table) String() string {
 		b.WriteString("\nNot every run was clean:\n\n" + strings.Join(notes, ""))
 	}
 	return b.String()
+}
+
+// spread is a median, and the least and the most in brackets when there are several.
+func spread(format string, v []float64) string {
+	if len(v) == 0 {
+		return "-"
+	}
+	text := fmt.Sprintf(format, testenv.Median(v))
+	if len(v) > 1 {
+		text += fmt.Sprintf(" ("+format+" to "+format+")", slices.Min(v), slices.Max(v))
+	}
+	return text
 }
 
 // machine describes what the figures were measured on.
