@@ -161,13 +161,21 @@ func (g *gossip) sendKill(member string) error {
 	return fmt.Errorf("cluster: %s is gone", member)
 }
 
+// pingTries is how many pings a node must miss to count as silent, because a packet can be lost or late.
+const pingTries = 8
+
 // ping reports whether a node responds. Another incarnation at its address does not, because the ping names the member.
 func (g *gossip) ping(n *Node) bool {
 	addr, err := netip.ParseAddrPort(n.Addr)
-	if err == nil {
-		_, err = g.list.Ping(n.memberName(), net.UDPAddrFromAddrPort(addr))
+	if err != nil {
+		return false
 	}
-	return err == nil
+	for range pingTries {
+		if _, err := g.list.Ping(n.memberName(), net.UDPAddrFromAddrPort(addr)); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // sendGoodbyes sends a goodbye directly to each address. Gossip spreads randomly, so the Leaving state

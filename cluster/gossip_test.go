@@ -195,6 +195,15 @@ func TestResponds(t *testing.T) {
 			t.Errorf("b1 responds: %t; an unknown tag responds: %t", a.Responds("b1"), a.Responds("none"))
 		}
 
+		net.put(1, b.Addr())
+		responds := make(chan bool)
+		go func() { responds <- a.Responds("b1") }()
+		time.Sleep(cfg.ProbeTimeout * 3 / 2)
+		net.put(0, b.Addr())
+		if !<-responds {
+			t.Error("b1 counts as silent although only two pings were lost")
+		}
+
 		cfg.Tag, cfg.Bind = "b2", b.Addr()
 		b.crash()
 		if a.Responds("b1") {

@@ -19,9 +19,9 @@ import (
 func TestDemoPageKillsAComet(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
-	willing, firm := c.Comet("willing", "--demo-kill"), c.Comet("firm")
+	willing, firm, silent := c.Comet("willing", "--demo-kill"), c.Comet("firm"), c.Comet("silent", "--demo-kill")
 	front, plain := c.Balancer("front", "--demo-page"), c.Balancer("plain")
-	front.Covers(willing, firm)
+	front.Covers(willing, firm, silent)
 	plain.Covers(willing, firm)
 	ask := func(b *cloud.Balancer, method, path string) (int, string) {
 		t.Helper()
@@ -48,6 +48,12 @@ func TestDemoPageKillsAComet(t *testing.T) {
 	if status, why := ask(front, http.MethodPost, "/demo/comets/firm/kill"); status != http.StatusConflict || !strings.Contains(why, "--demo-kill") {
 		t.Errorf("of a comet that does not let itself be killed: %d %s", status, why)
 	}
+	// Like a comet whose address has disappeared with its container, a frozen one refuses no connection.
+	silent.Freeze()
+	if status, why := ask(front, http.MethodPost, "/demo/comets/silent/kill"); status != http.StatusNoContent {
+		t.Errorf("of a comet that falls silent: %d %s", status, why)
+	}
+	silent.Kill()
 	if status, why := ask(front, http.MethodPost, "/demo/comets/willing/kill"); status != http.StatusNoContent {
 		t.Errorf("%d %s", status, why)
 	}
