@@ -15,6 +15,7 @@ import (
 // The count includes the test's own client and server.
 func TestNewWebSocketAllocatesLittle(t *testing.T) {
 	needsFastPath(t)
+	plainOnly(t, "the count would include the TLS handshake")
 	if testenv.Race {
 		t.Skip("skipped: the race detector allocates")
 	}
