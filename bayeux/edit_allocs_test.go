@@ -3,11 +3,14 @@ package bayeux
 import (
 	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestShortEditsAllocateOnlyTheirResult(t *testing.T) {
 	var got RawJSON
-	if n := testing.AllocsPerRun(100, func() { got = RawJSON(`{"channel":"/a"}`).With("data", String("a text of more than thirty-two bytes")) }); n > 2 {
+	n := testing.AllocsPerRun(100, func() { got = RawJSON(`{"channel":"/a"}`).With("data", String("a text of more than thirty-two bytes")) })
+	if n > 2 && !testenv.Race { // The race detector turns off the optimization that keeps a buffer on the stack.
 		t.Errorf("%s took %v allocations, want one for the string and one for the object", got, n)
 	}
 	long := strings.Repeat("x", 2*scratchSize)
