@@ -207,7 +207,26 @@ func TestEverySessionOfABusyCometIsAskedAtOnce(t *testing.T) {
 	})
 }
 
-func TestEarlyRepliesAreSpaced(t *testing.T) {
+// A crash of a proxy ends a session whose last message is in doubt, so a comet that is not busy leaves none in doubt.
+func TestCometThatIsNotBusyAsksForEachMessageAtOnce(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		client, publisher := f.listening(), f.connected()
+		for i := range 1200 { // more than the budget of one period
+			time.Sleep(5 * time.Millisecond)
+			began := time.Now()
+			publish(f, publisher, "/b", i)
+			client.hearsAndIsAsked(t)
+			if waited := time.Since(began); waited != 0 {
+				t.Fatalf("message %d was asked for after %v, want at once", i, waited)
+			}
+			client.say(connectBody)
+		}
+	})
+}
+
+func TestEarlyRepliesOfABusyCometAreSpaced(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	// The first message is asked for at once. The second one, and the connect that confirms the first, follow at these times.
@@ -222,6 +241,8 @@ func TestEarlyRepliesAreSpaced(t *testing.T) {
 			testenv.Run(t, func(t *testing.T) {
 				f := start(t, nil)
 				client, publisher := f.listening(), f.connected()
+				for f.unspacedReplies.Take() {
+				}
 				publish(f, publisher, "/b", 1)
 				client.hearsAndIsAsked(t)
 				began := time.Now()

@@ -6,8 +6,8 @@
 // The session ends when its client returns, and not at the failure, so that a closed tab does not count as a session that was cut.
 //
 // Over HTTP, messages leave only in the responses to polls, so a reply is always behind them, and the next connect shows
-// whether that poll has failed (poll.go). On a WebSocket, the comet answers the held connect early: at once, or up to a quarter
-// of a second after the last such reply. The failure is then the end of the WebSocket.
+// whether that poll has failed (poll.go). On a WebSocket, the comet answers the held connect early: at once within
+// a [Budget], and beyond it up to a quarter of a second after the last such reply. The failure is then the end of the WebSocket.
 //
 // # Planned restarts
 //

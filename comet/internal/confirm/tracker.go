@@ -56,8 +56,8 @@ const (
 	// lastPollsTime is how long after its goodbye a balancer still relays the responses to polls.
 	lastPollsTime = 2 * time.Second
 
-	// An early reply and its connect cost more than a delivery, so a busy session's early replies are spaced. After minSpacing,
-	// the reply leaves with the next message. After maxSpacing, it leaves by itself.
+	// An early reply and its connect cost more than a delivery, so beyond the Budget, a session's early replies are spaced.
+	// After minSpacing, the reply leaves with the next message. After maxSpacing, it leaves by itself.
 	minSpacing = 200 * time.Millisecond
 	maxSpacing = 250 * time.Millisecond
 )
@@ -89,8 +89,10 @@ func (t *Tracker) apply(e event) {
 // NeedsReply reports whether a message on a WebSocket waits for a connect reply to follow it.
 func (t *Tracker) NeedsReply() bool { return t != nil && t.state == unasked }
 
-// IsReplyDue reports whether such a reply is to be sent now.
-func (t *Tracker) IsReplyDue() bool { return t.NeedsReply() && time.Since(t.askedAt) >= minSpacing }
+// TakeReply reports whether such a reply is to be sent now. A reply that comes before its spacing is taken from the budget.
+func (t *Tracker) TakeReply(budget *Budget) bool {
+	return t.NeedsReply() && (time.Since(t.askedAt) >= minSpacing || budget.Take())
+}
 
 // ReplyDelay returns how long a reply that is needed, but not yet due, may wait for a further message.
 func (t *Tracker) ReplyDelay() time.Duration { return maxSpacing - time.Since(t.askedAt) }
