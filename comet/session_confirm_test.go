@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -213,15 +214,23 @@ func TestCometThatIsNotBusyAsksForEachMessageAtOnce(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		f := start(t, nil)
 		client, publisher := f.listening(), f.connected()
+		publish(f, publisher, "/b", 0)
+		client.hearsAndIsAsked(t)
 		for i := range 1200 { // more than the budget of one period
 			time.Sleep(5 * time.Millisecond)
 			began := time.Now()
-			publish(f, publisher, "/b", i)
+			steps := []func(){func() { client.say(connectBody) }, func() { publish(f, publisher, "/b", i) }}
+			if isMessageFirst := i%2 == 1; isMessageFirst {
+				slices.Reverse(steps)
+			}
+			for _, step := range steps {
+				step()
+				synctest.Wait()
+			}
 			client.hearsAndIsAsked(t)
 			if waited := time.Since(began); waited != 0 {
 				t.Fatalf("message %d was asked for after %v, want at once", i, waited)
 			}
-			client.say(connectBody)
 		}
 	})
 }
