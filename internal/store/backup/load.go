@@ -37,12 +37,14 @@ func (l *link) prepareLoad(ctx context.Context, command string, accept func(*js.
 
 // checkMayLoad fails for what would otherwise only show when the old log is gone.
 func (l *link) checkMayLoad(ctx context.Context, old *js.StreamInfo) error {
+	// A closed connection tells no version, but then the requests fail too.
+	isOld := natslog.IsOlderThan(l.conn, natslog.EncryptedRestoresSince)
 	// JetStream refuses each of these requests, if it gets them.
 	err := cmp.Or(l.checkPublish(natslog.APISubject("RESTORE", l.Stream), ""),
 		l.checkPublish(natslog.APISubject("UPDATE", l.Stream), `{"name":"another"}`),
 		l.checkPublish(natslog.APISubject("DELETE", l.helperStream()), `{"is":"not empty"}`),
 		l.checkPublish("$JS.SNAPSHOT.RESTORE."+l.Stream+".none", ""))
-	if err != nil || !natslog.IsOlderThan(l.conn, natslog.EncryptedRestoresSince) {
+	if err != nil || !isOld {
 		return err
 	}
 	// The check needs the guard's name, but a command that has left a guard for its load has passed it already.
