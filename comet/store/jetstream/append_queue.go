@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -22,6 +23,7 @@ type call struct {
 	subjects    []string // of the entries
 	size        gather.Size
 	isOversized bool        // NATS will probably refuse the only entry
+	deadline    time.Time   // when the caller gives up; zero if it has none
 	isTaken     atomic.Bool // by a write, or by the caller who has given up before that
 	records     []*nats.Msg // what the write sends to a log without packs
 
