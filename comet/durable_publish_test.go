@@ -169,6 +169,36 @@ func TestDurableQueueIsWrittenTogether(t *testing.T) {
 	}
 }
 
+// A client that repeats a publish has given up its first request, so the repeat must not wait for another 8 s.
+func TestRepeatOfAWaitingPublishGetsItsResult(t *testing.T) {
+	const publish = `{"channel":"/d/x","clientId":"%","data":1,"id":"a","ext":{"halley.resume":{"nonce":"x"}}}`
+	const timeout = string(bayeux.ErrorStoreTimeout)
+	overBoth(t, func(w *world, socket bool) {
+		u := w.user().join(w.comet(func(c *comet.Config) { c.MaxQueue = 3 }), socket)
+		repliesToFourSends := func(afterwards func()) map[string]int {
+			w.log.SetDown(true)
+			u.all = nil
+			for range 4 {
+				u.send(publish)
+				w.pass(time.Second)
+			}
+			afterwards()
+			replies := map[string]int{}
+			for _, m := range u.all {
+				if m.Channel == "/d/x" {
+					replies[m.Error]++
+				}
+			}
+			return replies
+		}
+		w.equal("the replies when the first has timed out", repliesToFourSends(func() { w.pass(4100 * time.Millisecond) }),
+			map[string]int{timeout: 4})
+		w.equal("the replies when the store is back", repliesToFourSends(func() { w.log.SetDown(false); w.settle() }),
+			map[string]int{"": 3, timeout: 1}) // The last one has found the queue full, but must not be called not kept.
+		w.equal("records", len(w.log.Records()), 1)
+	})
+}
+
 func TestPollIsAnsweredWhileItsClientWaitsForTheStore(t *testing.T) {
 	t.Parallel()
 	testenv.Run(t, func(t *testing.T) {
