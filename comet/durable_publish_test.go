@@ -109,14 +109,8 @@ func TestDurablePublisherFasterThanTheStoreKnowsWhatWasKept(t *testing.T) {
 			time.Sleep(70 * time.Millisecond)
 		}
 		w.pass(9 * time.Second)
-		replies := map[string]int{}
-		for _, m := range u.all {
-			if m.Channel == "/d/x" {
-				replies[m.Error]++
-			}
-		}
 		kept := len(w.log.Records())
-		w.equal("the replies", replies, map[string]int{"": kept, string(bayeux.ErrorNotKept): 200 - kept})
+		w.equal("the replies", u.takePublishReplies(), map[string]int{"": kept, string(bayeux.ErrorNotKept): 200 - kept})
 	})
 }
 
@@ -150,13 +144,7 @@ func TestDurableQueueIsWrittenTogether(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			w.pass(9 * time.Second)
-			replies := map[string]int{}
-			for _, m := range u.all {
-				if m.Channel == "/d/x" {
-					replies[m.Error]++
-				}
-			}
-			w.equal("the replies", replies, want)
+			w.equal("the replies", u.takePublishReplies(), want)
 			w.equal("batches and records", []int{int(slow.batches.Load()), len(w.log.Records())}, []int{2, 20})
 			for i, r := range w.log.Records() {
 				w.equal("a record", string(bayeux.RawJSON(r.Message).Field("data")), strconv.Itoa(i))
@@ -169,33 +157,67 @@ func TestDurableQueueIsWrittenTogether(t *testing.T) {
 	}
 }
 
+// publishWithNonce sends a publish of 25 KB that the client may repeat.
+func (u *user) publishWithNonce(nonce string) {
+	u.send(`{"channel":"/d/x","clientId":"%","data":"` + strings.Repeat("x", 25_000) + `","ext":{"halley.resume":{"nonce":"` + nonce + `"}}}`)
+}
+
+// takePublishReplies counts the replies by their error, and forgets them.
+func (u *user) takePublishReplies() map[string]int {
+	replies := map[string]int{}
+	for _, m := range u.all {
+		if m.Channel == "/d/x" {
+			replies[m.Error]++
+		}
+	}
+	u.all = nil
+	return replies
+}
+
 // A client that repeats a publish has given up its first request, so the repeat must not wait for another 8 s.
 func TestRepeatOfAWaitingPublishGetsItsResult(t *testing.T) {
-	const publish = `{"channel":"/d/x","clientId":"%","data":1,"id":"a","ext":{"halley.resume":{"nonce":"x"}}}`
 	const timeout = string(bayeux.ErrorStoreTimeout)
-	overBoth(t, func(w *world, socket bool) {
-		u := w.user().join(w.comet(func(c *comet.Config) { c.MaxQueue = 3 }), socket)
-		repliesToFourSends := func(afterwards func()) map[string]int {
-			w.log.SetDown(true)
-			u.all = nil
-			for range 4 {
-				u.send(publish)
-				w.pass(time.Second)
-			}
-			afterwards()
-			replies := map[string]int{}
-			for _, m := range u.all {
-				if m.Channel == "/d/x" {
-					replies[m.Error]++
+	for name, roomForThree := range map[string]func(*comet.Config){
+		"by count": func(c *comet.Config) { c.MaxQueue = 3 },
+		"by bytes": func(c *comet.Config) { c.MaxQueueBytes = 64 << 10 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			overBoth(t, func(w *world, socket bool) {
+				u := w.user().join(w.comet(roomForThree), socket)
+				sendFourTimes := func() {
+					for range 4 {
+						u.publishWithNonce("a")
+						w.pass(time.Second)
+					}
 				}
-			}
-			return replies
-		}
-		w.equal("the replies when the first has timed out", repliesToFourSends(func() { w.pass(4100 * time.Millisecond) }),
-			map[string]int{timeout: 4})
-		w.equal("the replies when the store is back", repliesToFourSends(func() { w.log.SetDown(false); w.settle() }),
-			map[string]int{"": 3, timeout: 1}) // The last one has found the queue full, but must not be called not kept.
-		w.equal("records", len(w.log.Records()), 1)
+				w.log.SetDown(true)
+				sendFourTimes()
+				w.pass(4100 * time.Millisecond)
+				w.equal("the replies when the first has timed out", u.takePublishReplies(), map[string]int{timeout: 4})
+
+				sendFourTimes()
+				w.log.SetDown(false)
+				w.settle()
+				// The fourth has found the queue full. It must not be called not kept.
+				w.equal("the replies when the store is back", u.takePublishReplies(), map[string]int{"": 3, timeout: 1})
+				w.equal("records", len(w.log.Records()), 1)
+			})
+		})
+	}
+}
+
+func TestRepeatOfAFailedPublishWaitsAnew(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		u := w.user().join(w.comet(), socket)
+		w.log.SetDown(true)
+		u.publishWithNonce("a")
+		w.pass(5 * time.Second)
+		u.publishWithNonce("b")
+		w.pass(4 * time.Second)
+		u.publishWithNonce("a")
+		w.log.SetDown(false)
+		w.settle()
+		w.equal("the replies", u.takePublishReplies(), map[string]int{"": 2, string(bayeux.ErrorStoreTimeout): 1})
 	})
 }
 
