@@ -23,7 +23,7 @@ func claimWithoutPrivileges(dir string) error {
 		}
 		claim, err := claimDir(dir, "a role")
 		if err == nil {
-			err = claim.Close()
+			err = release(claim)
 		}
 		result <- err
 	}()
@@ -49,6 +49,25 @@ func TestFilesOfAnotherUserAreExplained(t *testing.T) {
 			t.Errorf("%s: got %v, want an error with the file and a chown command", name, err)
 		} else if !wantRefusal && err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
+		}
+	}
+}
+
+func TestDirectoryIsFreeAlthoughAChildProcessSharesItsLock(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for range 2 {
+		claim, err := claimDir(dir, "a role")
+		if err != nil {
+			t.Fatal(err)
+		}
+		inherited, err := unix.Dup(int(claim.Fd())) // A child has such a copy until it runs its program.
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { unix.Close(inherited) })
+		if err := release(claim); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -16,3 +16,9 @@ func lock(f *os.File) error {
 	}
 	return err
 }
+
+// release unlocks a file and closes it. Closing alone is not enough, because a child process that is just being started shares the
+// file, and with it the lock.
+func release(f *os.File) error {
+	return errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.Close())
+}
