@@ -69,8 +69,9 @@ func TestKilledBalancer(t *testing.T) {
 		if p.Times("handshake") != 1 {
 			t.Errorf("%s handshook again: %s", p.Name, events(p, marks[p]))
 		}
-		if all := kinds(); all[i%len(all)].Transport == peer.WebSocket {
-			p.Connected(proc.Patience, marks[p]) // on a new socket
+		// A client that was between two connects opens a new socket without reporting a failure, or that it is connected again.
+		if all := kinds(); all[i%len(all)].Transport == peer.WebSocket && p.Times("socket") < 2 {
+			t.Errorf("%s has opened no new socket: %s", p.Name, events(p, marks[p]))
 		}
 		if got := p.Transport(); got != clients()[i].Transport {
 			t.Errorf("%s uses %s now", p.Name, got)

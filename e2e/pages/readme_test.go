@@ -77,9 +77,11 @@ func TestFailoverOfAGuardedService(t *testing.T) {
 }
 
 // startWithPIDFile runs blocks whose first background process is to write a.pid. Each command runs in a shell of its own, so the
-// test writes that file itself.
+// test writes that file itself. The test does not pause as a reader does, so it turns off the slow start, during which that
+// process might get no client.
 func (a *application) startWithPIDFile(blocks []string) {
 	a.tb.Helper()
+	a.env = append(a.env, "HALLEY_SLOW_START=0s")
 	var changed []string
 	for _, block := range blocks {
 		changed = append(changed, strings.Replace(block, " echo $! >a.pid", "", 1))
